@@ -262,13 +262,13 @@ def shorten_traceback(error: BaseException) -> None:
             entries.append(entry)
             entry = entry.tb_next
         for original in reversed(entries):
-            if _is_users(original.tb_frame):
+            if _is_user_frame(original.tb_frame):
                 shortened = type(original)(shortened, original.tb_frame, original.tb_lasti, original.tb_lineno)
         descriptor.__set__(current, shortened)
         current = current.__cause__
 
 
-def _is_users(frame: FrameType) -> bool:
+def _is_user_frame(frame: FrameType) -> bool:
     """Whether a frame belongs neither to mrcore nor to the standard library."""
     return _package_of(frame) != "mrcore" and _package_of(frame) not in sys.stdlib_module_names
 

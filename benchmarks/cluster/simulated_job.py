@@ -67,7 +67,7 @@ class SimulatedLink:
 
         if getattr(specs[0].target, "is_result", False) or getattr(specs[0].target, "is_list", False):
             self.is_submitted = True
-            self._owner.stuck(Submitted())
+            self._owner.on_fetch_error(Submitted())
             return
         ledger = Ledger()
         ledger.apply(JobAdmitted(step, submission.stages, submission.options, b""))

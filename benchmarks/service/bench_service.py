@@ -91,10 +91,10 @@ def new_record() -> ServedRecord:
 
 def write_tasks(record: ServedRecord, tasks: int) -> None:
     rng = random.Random(1)
-    record.say("phase", at=1 << 56, name="map", step="p0", stage=0, tasks=tasks)
+    record.log_event("phase", at=1 << 56, name="map", step="p0", stage=0, tasks=tasks)
     for task in range(tasks + WORKERS):
         if task >= WORKERS:
-            record.say(
+            record.log_event(
                 "end",
                 at=1 << 56,
                 attempt=f"p0.0.{task - WORKERS}.0",
@@ -109,7 +109,9 @@ def write_tasks(record: ServedRecord, tasks: int) -> None:
                 log=[0, 0],
             )
         if task < tasks:
-            record.say("start", at=1 << 56, attempt=f"p0.0.{task}.0", worker=f"w{task % WORKERS}", speculative=False)
+            record.log_event(
+                "start", at=1 << 56, attempt=f"p0.0.{task}.0", worker=f"w{task % WORKERS}", speculative=False
+            )
 
 
 def dashboard(folder: Path, tasks: int, requests: int) -> Run:

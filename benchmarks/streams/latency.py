@@ -33,7 +33,7 @@ from expected_rows import connect
 from paired_runs import part_files
 
 from benchmarks.timing import Run, benchmark, in_turns, option_parser, positive
-from mrcore.connectors.files.wake_up import WakeUp
+from mrcore.connectors.files.wake_up import InotifyWatcher
 
 PROGRAM = """\
 import sys
@@ -80,7 +80,7 @@ def time_windows(load: Load, workers: int, scratch: Path) -> Run:
                 if stream.poll() is not None:
                     raise SystemExit(f"the stream has failed with status {stream.returncode}")
                 time.sleep(0.01)
-            wake_up = running.enter_context(contextlib.closing(WakeUp()))
+            wake_up = running.enter_context(contextlib.closing(InotifyWatcher()))
             wake_up.watch_folder(bytes(folder / "out"))
             receiver, sender = multiprocessing.Pipe(duplex=False)
             writer = multiprocessing.get_context("fork").Process(target=_write, args=(folder, load, sender))
@@ -114,14 +114,14 @@ def _write(folder: Path, load: Load, sender: Connection) -> None:
     sender.send(closed_s)
 
 
-def _read_times(wake_up: WakeUp, windows: int) -> dict[int, float]:
+def _read_times(wake_up: InotifyWatcher, windows: int) -> dict[int, float]:
     """Returns when the last row of each window was read."""
     read_s: dict[int, float] = {}
     seen: set[bytes] = set()
     while len(read_s) < windows:
         if not select.select([wake_up.fd], [], [], PATIENCE_S)[0]:
             raise SystemExit(f"no rows for {PATIENCE_S} s")
-        epochs = {path for path in wake_up.take()[0] if b"/epoch-" in path} - seen
+        epochs = {path for path in wake_up.read_events()[0] if b"/epoch-" in path} - seen
         seen |= epochs
         for epoch in sorted(epochs):
             for part in Path(os.fsdecode(epoch)).glob("part-*"):

@@ -45,7 +45,7 @@ static uint32_t partial_kind(const mr_state *state)
     }
 }
 
-void mr_partials_place(mr_partials *partials)
+void mr_partials_compute_layout(mr_partials *partials)
 {
     const mr_states *states = partials->states;
     uint32_t words = 1, bit = 16;

@@ -41,7 +41,7 @@ typedef struct {
 
 /* Computes the layout of a cell. The caller must have set `states` and `partial`. Call it again after discarding all
  * cells. */
-void mr_partials_place(mr_partials *partials);
+void mr_partials_compute_layout(mr_partials *partials);
 
 /* Adds row from + i to the cell with the index group_ids[i], for i in [0, count). Group ids range from 1 to
  * `group_count`. Returns whether any of the updated cells is full. */

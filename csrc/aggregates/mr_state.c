@@ -62,7 +62,7 @@ static int should_replace(const mr_state *state, int order)
 {
     mr_state_kind kind = state->kind;
     return kind == MR_STATE_LAST || (kind == MR_STATE_MIN && order < 0) || (kind == MR_STATE_MAX && order > 0) ||
-           mr_state_is_placed(state);
+           mr_state_has_order_key(state);
 }
 
 /* Updates a numeric min, max, first or last. words[0] is its has-value flag and words[1] its value. */
@@ -108,7 +108,7 @@ static void add_to_top(const mr_state *state, const mr_column *column, uint64_t 
         mr_top_add_number(words, state->limit, normalize_number(state->type, column->numbers[row]));
         return;
     }
-    uint64_t *slot = mr_top_place(words, state->limit, column->strings[row]);
+    uint64_t *slot = mr_top_reserve_string(words, state->limit, column->strings[row]);
     if (slot)
         store_string(slot, column->strings[row], arena);
 }
@@ -144,7 +144,7 @@ static void add_value(const mr_state *state, const mr_column *columns, uint64_t 
                       mr_state_arena *arena)
 {
     const mr_column *column = &columns[state->column];
-    if (mr_state_is_placed(state) && !update_order_key(state, words, columns[state->other].numbers[row]))
+    if (mr_state_has_order_key(state) && !update_order_key(state, words, columns[state->other].numbers[row]))
         return;
     if (mr_state_is_products(state)) {
         const mr_column *other = state->kind == MR_STATE_PRODUCTS ? &columns[state->other] : column;
@@ -208,7 +208,7 @@ void mr_state_add(const mr_state *state, const mr_column *columns, uint64_t *con
     }
 }
 
-int mr_state_add_all(const mr_state *state, const mr_column *columns, uint64_t *group, size_t from, size_t to)
+int mr_state_add_to_one_group(const mr_state *state, const mr_column *columns, uint64_t *group, size_t from, size_t to)
 {
     if (state->kind != MR_STATE_SUM || state->type == MR_TYPE_FLOAT || state->other != state->column)
         return 0;
@@ -280,7 +280,7 @@ static uint8_t *put_state(const mr_state *state, const uint64_t *words, uint8_t 
         *out = 0;
         return out + 1;
     }
-    if (mr_state_is_placed(state))
+    if (mr_state_has_order_key(state))
         out = mr_varint_put(out, words[2] + 1);
     if (mr_type_is_text(state->type)) {
         out = mr_varint_put(out, words[1] + 1);
@@ -390,7 +390,7 @@ static const uint8_t *merge_state(const mr_state *state, const uint8_t *cursor, 
         return state->type == MR_TYPE_FLOAT ? merge_float_sum(cursor, end, words, arena)
                                             : merge_int_sum(cursor, end, words);
     /* The remaining kinds are min, max, first and last. If the order key does not win, the value is only skipped. */
-    if (mr_state_is_placed(state)) {
+    if (mr_state_has_order_key(state)) {
         cursor = mr_varint_get(cursor, end, &number);
         if (!cursor || !number)
             return cursor;
@@ -424,8 +424,8 @@ const uint8_t *mr_states_merge(const mr_states *states, const uint8_t *cursor, c
 
 /* The groups for which mr_states_load_all() still has input to decode. */
 typedef struct {
-    const uint8_t *at[MR_STATES_LOADED], *end[MR_STATES_LOADED];
-    uint64_t *row[MR_STATES_LOADED];
+    const uint8_t *at[MR_STATES_LOAD_BATCH], *end[MR_STATES_LOAD_BATCH];
+    uint64_t *row[MR_STATES_LOAD_BATCH];
     size_t count;
 } unread_groups;
 

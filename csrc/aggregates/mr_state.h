@@ -88,7 +88,7 @@ static inline int mr_state_is_products(const mr_state *state)
 }
 
 /* Returns whether the state is a first or last that is ordered by another column. */
-static inline int mr_state_is_placed(const mr_state *state)
+static inline int mr_state_has_order_key(const mr_state *state)
 {
     return (state->kind == MR_STATE_FIRST || state->kind == MR_STATE_LAST) && state->other != state->column;
 }
@@ -101,7 +101,7 @@ static inline size_t mr_state_words(size_t bytes)
 
 /* Computes the layout of a state row: each state's offset, and the totals `words` and `limbs`. The caller must have set
  * `packed`. */
-void mr_states_place(mr_states *states);
+void mr_states_compute_layout(mr_states *states);
 
 /* A bump allocator for data stored outside the state rows: strings and wide sums. [at, end) is free. */
 typedef struct {
@@ -109,16 +109,16 @@ typedef struct {
 } mr_state_arena;
 
 /* Returns an upper bound on the arena words needed to add rows [from, to) to one state. */
-size_t mr_state_room(const mr_state *state, const mr_column *columns, size_t from, size_t to);
+size_t mr_state_arena_bound(const mr_state *state, const mr_column *columns, size_t from, size_t to);
 
 /* Updates one aggregate with rows [from, to) of a batch. Row i updates the state row at groups[i]. The arena must have
- * at least mr_state_room() free words. */
+ * at least mr_state_arena_bound() free words. */
 void mr_state_add(const mr_state *state, const mr_column *columns, uint64_t *const *groups, size_t from, size_t to,
                   mr_state_arena *arena);
 
 /* Fast path of mr_state_add() for rows that all belong to one group. Returns 0, and adds nothing, if the state has no
  * such path. */
-int mr_state_add_all(const mr_state *state, const mr_column *columns, uint64_t *group, size_t from, size_t to);
+int mr_state_add_to_one_group(const mr_state *state, const mr_column *columns, uint64_t *group, size_t from, size_t to);
 
 /* Returns an upper bound on the encoded size of a group's states, in bytes. */
 size_t mr_states_size(const mr_states *states, const uint64_t *row);
@@ -132,12 +132,12 @@ uint8_t *mr_states_encode(const mr_states *states, const uint64_t *row, uint8_t 
 const uint8_t *mr_states_merge(const mr_states *states, const uint8_t *cursor, const uint8_t *end, uint64_t *row,
                                mr_state_arena *arena);
 
-/* Returns whether mr_states_join() supports all the states. It supports counts, sums, min and max. */
-int mr_states_can_join(const mr_states *states);
+/* Returns whether mr_states_combine() supports all the states. It supports counts, sums, min and max. */
+int mr_states_can_combine(const mr_states *states);
 
 /* Merges the state row `from` into `into`. Both must be packed, and together cover fewer than 2^32 rows. Strings are
  * not copied. The arena must have space to widen all exact sums. */
-void mr_states_join(const mr_states *states, const uint64_t *from, uint64_t *into, mr_state_arena *arena);
+void mr_states_combine(const mr_states *states, const uint64_t *from, uint64_t *into, mr_state_arena *arena);
 
 /* Working memory for merging (folding) concatenated encoded states. */
 typedef struct {
@@ -155,7 +155,7 @@ size_t mr_states_fold(const mr_state_folder *folder, uint8_t *value, size_t len,
 /* Sets folder->row to the merge of the encoded states in value[0, len). Returns 0 if the input is corrupt. */
 int mr_states_load(const mr_state_folder *folder, const uint8_t *value, size_t len);
 
-#define MR_STATES_LOADED 128 /* maximum number of groups per call of mr_states_load_all() */
+#define MR_STATES_LOAD_BATCH 128 /* maximum number of groups per call of mr_states_load_all() */
 
 /* Decodes `count` groups into consecutive state rows. Row i is the merge of the encoded states in [start[i], end[i]).
  * Each state is decoded for all groups before the next state. Returns 0 if the input is corrupt or a sum becomes wide;

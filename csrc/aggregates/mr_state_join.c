@@ -3,7 +3,7 @@
 #include "values/mr_ordered.h"
 #include "aggregates/mr_state.h"
 
-int mr_states_can_join(const mr_states *states)
+int mr_states_can_combine(const mr_states *states)
 {
     for (uint32_t i = 0; i < states->count; i++)
         if (states->state[i].kind > MR_STATE_MAX)
@@ -47,7 +47,7 @@ static void combine_min_max(const mr_state *state, const uint64_t *from, uint64_
         memcpy(into, from, 2 * sizeof *into);
 }
 
-void mr_states_join(const mr_states *states, const uint64_t *from, uint64_t *into, mr_state_arena *arena)
+void mr_states_combine(const mr_states *states, const uint64_t *from, uint64_t *into, mr_state_arena *arena)
 {
     for (uint32_t i = 0; i < states->count; i++) {
         const mr_state *state = &states->state[i];

@@ -10,7 +10,7 @@ static uint32_t row_words(const mr_state *state)
         return 1 + (mr_type_is_text(state->type) ? 2 : 1) * state->limit;
     if (mr_state_is_products(state))
         return MR_PRODUCTS_WORDS;
-    return mr_state_is_float_sum(state) || mr_state_is_placed(state) ? 3 : 2;
+    return mr_state_is_float_sum(state) || mr_state_has_order_key(state) ? 3 : 2;
 }
 
 /* Returns the arena words that a state needs if its exact sum becomes wide, or 0 if it has no such sum. */
@@ -21,7 +21,7 @@ static uint32_t wide_sum_words(const mr_state *state)
     return mr_state_is_float_sum(state) ? MR_SUM_LIMBS : 0;
 }
 
-void mr_states_place(mr_states *states)
+void mr_states_compute_layout(mr_states *states)
 {
     uint32_t half_free_word = 0; /* index of a word whose upper half is free; 0 (the row count) means none */
     states->words = states->limbs = 0;
@@ -43,7 +43,7 @@ void mr_states_place(mr_states *states)
     }
 }
 
-size_t mr_state_room(const mr_state *state, const mr_column *columns, size_t from, size_t to)
+size_t mr_state_arena_bound(const mr_state *state, const mr_column *columns, size_t from, size_t to)
 {
     size_t words = (to - from) * wide_sum_words(state);
     if (state->kind >= MR_STATE_MIN && mr_type_is_text(state->type))

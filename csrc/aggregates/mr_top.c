@@ -28,7 +28,7 @@ static int is_less(const uint64_t *string, mr_string text)
     return mr_bytes_compare(address_of(string[0]), (size_t)string[1], text.at, text.size) < 0;
 }
 
-uint64_t *mr_top_place(uint64_t *words, uint32_t limit, mr_string text)
+uint64_t *mr_top_reserve_string(uint64_t *words, uint32_t limit, mr_string text)
 {
     uint64_t *strings = words + 1, index = words[0], evicted[2] = {0, 0};
     if (index == limit) {
@@ -89,7 +89,7 @@ const uint8_t *mr_top_merge(uint64_t *words, uint32_t limit, int is_text, const 
             mr_top_add_number(words, limit, ordered);
             continue;
         }
-        uint64_t *slot = mr_top_place(words, limit, (mr_string){cursor, (size_t)size});
+        uint64_t *slot = mr_top_reserve_string(words, limit, (mr_string){cursor, (size_t)size});
         if (slot) {
             slot[0] = (uint64_t)(uintptr_t)cursor;
             slot[1] = size;

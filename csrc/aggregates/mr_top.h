@@ -23,7 +23,7 @@ void mr_top_add_number(uint64_t *words, uint32_t limit, uint64_t ordered);
 /* Opens a slot at the sorted position of `text`, and returns its two words (address and size) for the caller to fill.
  * They hold the evicted string, whose memory can be reused, or zeros. Returns NULL if `text` is not among the `limit`
  * largest. */
-uint64_t *mr_top_place(uint64_t *words, uint32_t limit, mr_string text);
+uint64_t *mr_top_reserve_string(uint64_t *words, uint32_t limit, mr_string text);
 
 /* Returns an upper bound on the encoded size of the state, in bytes. */
 size_t mr_top_size(const uint64_t *words, int is_text);

@@ -69,7 +69,7 @@ void mr_partition_encode(const mr_column *columns, const uint32_t *by, uint32_t 
         mr_hash_xxh3_all(starts, sizes, rows, keys->words);
 }
 
-void mr_partition_spread(const mr_partition_keys *keys, uint32_t tasks, uint8_t *assigned)
+void mr_partition_assign_tasks(const mr_partition_keys *keys, uint32_t tasks, uint8_t *assigned)
 {
     for (size_t row = 0; row < keys->rows; row++) {
         const uint64_t hash = keys->nulls && keys->nulls[row] ? 0 : (uint32_t)mix_bits(keys->words[row]);

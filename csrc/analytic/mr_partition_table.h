@@ -50,7 +50,7 @@ void mr_partition_encode(const mr_column *columns, const uint32_t *by, uint32_t 
                          mr_partition_keys *keys);
 
 /* Assigns each key by hash to one of `tasks` tasks (at most 256). The choice is independent of the key's table slot. */
-void mr_partition_spread(const mr_partition_keys *keys, uint32_t tasks, uint8_t *assigned);
+void mr_partition_assign_tasks(const mr_partition_keys *keys, uint32_t tasks, uint8_t *assigned);
 
 /* Writes each key's partition number to `numbers`, inserting new keys. The table must have capacity for all the keys,
  * plus one empty slot. */

@@ -79,7 +79,7 @@ static inline void mr_bytes_prefetch(const void *address)
 
 /* Returns whether a string has 1 to MR_BYTES_SHORT bytes, all of them ASCII and none of them NUL. This is a fast path:
  * if it returns 0, the caller must check the string itself. */
-static inline int mr_bytes_are_plain(const uint8_t *data, size_t size)
+static inline int mr_bytes_are_short_ascii(const uint8_t *data, size_t size)
 {
     const uint64_t ones = 0x0101010101010101ull;
     uint64_t first, last;

@@ -70,7 +70,7 @@ static inline size_t mr_utf8_size(const uint8_t *bytes, size_t available)
 /* Returns the length of the longest prefix of the text that is valid UTF-8. */
 static inline size_t mr_utf8_valid(const uint8_t *text, size_t len)
 {
-    size_t offset = mr_bytes_are_plain(text, len) ? len : 0;
+    size_t offset = mr_bytes_are_short_ascii(text, len) ? len : 0;
     while (offset < len) {
         uint64_t word;
         if (len - offset >= 8) {

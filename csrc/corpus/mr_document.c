@@ -193,7 +193,7 @@ static int is_blank(const uint8_t *cursor, const uint8_t *end)
     return 1;
 }
 
-mr_string mr_document_unit(const uint8_t **next, const uint8_t *end, int paragraphs)
+mr_string mr_document_next_unit(const uint8_t **next, const uint8_t *end, int paragraphs)
 {
     mr_string unit = {0, 0};
     while (*next < end) {

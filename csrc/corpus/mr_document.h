@@ -46,6 +46,6 @@ extern const mr_document_path mr_document_scalar, mr_document_avx2;
 
 /* Returns the next non-blank line of [*next, end), without its LF, and advances *next. With `paragraphs`, returns all
  * lines up to the next blank line. Returns a string of size 0 at the end of the input. */
-mr_string mr_document_unit(const uint8_t **next, const uint8_t *end, int paragraphs);
+mr_string mr_document_next_unit(const uint8_t **next, const uint8_t *end, int paragraphs);
 
 #endif

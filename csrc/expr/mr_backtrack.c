@@ -55,7 +55,7 @@ INLINE uint64_t sets_at(search *s, size_t offset, size_t *size)
 INLINE size_t previous_character(const search *s, size_t offset)
 {
     size_t start = offset - 1;
-    while (start && offset - start < 4 && mr_continues(s->text.at[start]) && !s->backtracker->is_bytes)
+    while (start && offset - start < 4 && mr_is_continuation_byte(s->text.at[start]) && !s->backtracker->is_bytes)
         start--;
     return start;
 }

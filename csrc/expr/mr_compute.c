@@ -106,7 +106,7 @@ static mr_status compute_int(const mr_vector *vector, mr_operation operation, mr
         for (size_t i = 0; i < rows; i++)
             overflows |= __builtin_sub_overflow(int_at(a, i), int_at(b, i), &difference) && !out->null[i];
     }
-    mr_nulls_clear(out, rows);
+    mr_nulls_zero_values(out, rows);
     for (size_t i = 0; out->type == MR_TYPE_DATE && i < rows; i++)
         overflows |= int_at(out, i) < MR_DATE_MIN || int_at(out, i) > MR_DATE_MAX;
     return overflows ? MR_OVERFLOW : MR_OK;
@@ -156,7 +156,7 @@ static void compute_float(const mr_vector *vector, mr_operation operation, mr_co
             }
         }
     }
-    mr_nulls_clear(out, rows);
+    mr_nulls_zero_values(out, rows);
 }
 
 /* Converts an int or decimal column to the nearest floats. */
@@ -201,7 +201,7 @@ static size_t parse_numbers(mr_column *out, const mr_column *a, size_t rows, int
             return i;
         mr_nulls_add(out, i, rows);
     }
-    mr_nulls_clear(out, rows);
+    mr_nulls_zero_values(out, rows);
     return rows;
 }
 
@@ -236,7 +236,7 @@ static void compare(const mr_vector *vector, mr_operation operation, mr_column *
         FILL_ROWS(is_less_text(a->strings[i], b->strings[i]));
     else
         vector->apply(operation, to, a->numbers, b->numbers, rows);
-    mr_nulls_clear(out, rows);
+    mr_nulls_zero_values(out, rows);
 }
 
 /* ---- sets ------------------------------------------------------------------------------------ */
@@ -304,7 +304,7 @@ static void is_in(mr_column *out, const mr_column *a, const mr_column *set, size
             FILL_ROWS(x[i]);
         find_numbers(to, rows, values, count);
     }
-    mr_nulls_clear(out, rows);
+    mr_nulls_zero_values(out, rows);
 }
 
 /* Fills every row of `out` with the only value of `set`. */
@@ -408,7 +408,7 @@ static inline __attribute__((always_inline)) void gather_selected(const mr_compu
 }
 
 /* Copies the rows that the last filter selected into `buffers`, and points the column at them. */
-static void compact_column(const mr_computer *computer, mr_column *column, const mr_room *buffers)
+static void compact_column(const mr_computer *computer, mr_column *column, const mr_column_buffers *buffers)
 {
     uint32_t nulls = 0;
     if (!computer->dropped)
@@ -482,7 +482,7 @@ static mr_status compute_step(const mr_vector *vector, const mr_step *step, mr_c
 static int fill_cache(const mr_computer *computer, const mr_step *step, mr_step_cache *cache)
 {
     mr_column *column = computer->column, source = column[cache->source], out = column[step->out];
-    const mr_room *buffers = &cache->room;
+    const mr_column_buffers *buffers = &cache->room;
     size_t entries = source.dictionary->count;
     int is_text = mr_type_is_text(out.type);
     mr_status status = MR_OK;
@@ -538,7 +538,7 @@ static int compute_from_cache(const mr_computer *computer, const mr_step *step)
         return 0;
     mr_column *out = &computer->column[step->out];
     const uint32_t *codes = source->codes;
-    const mr_room results = cache->room;
+    const mr_column_buffers results = cache->room;
     uint32_t nulls = 0;
     if (mr_type_is_text(out->type)) {
         mr_string *restrict to = out->strings;

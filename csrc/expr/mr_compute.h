@@ -95,27 +95,27 @@ typedef struct {
     mr_string *strings;
     uint8_t *null;
     uint32_t *codes;
-} mr_room;
+} mr_column_buffers;
 
 #define MR_CACHE_ENTRIES (1 << 16) /* results are cached only for dictionaries up to this size */
 
 /* Caches a step's result for each entry of its input's dictionary. Rows then look up their result by code, and the
  * output is dictionary-encoded too. The step must have only one non-constant input, and must map null to null. */
 typedef struct {
-    uint32_t source;    /* index of the non-constant input column */
-    mr_room room;       /* buffers for MR_CACHE_ENTRIES + 1 results, without codes */
-    mr_arena text;      /* memory for string results */
-    mr_dictionary made; /* the result dictionary; the caller sets its first serial, and each fill increments it */
-    uint64_t serial;    /* serial of the input's latest dictionary; initially 0 */
-    size_t rows;        /* rows seen with that dictionary so far */
-    uint32_t nulls;     /* entries whose result is null */
+    uint32_t source;        /* index of the non-constant input column */
+    mr_column_buffers room; /* buffers for MR_CACHE_ENTRIES + 1 results, without codes */
+    mr_arena text;          /* memory for string results */
+    mr_dictionary made;     /* the result dictionary; the caller sets its first serial, and each fill increments it */
+    uint64_t serial;        /* serial of the input's latest dictionary; initially 0 */
+    size_t rows;            /* rows seen with that dictionary so far */
+    uint32_t nulls;         /* entries whose result is null */
     enum { MR_CACHE_EMPTY, MR_CACHE_FILLED, MR_CACHE_FAILED } state;
 } mr_step_cache;
 
 /* The state of the interpreter. */
 typedef struct {
     mr_column *column; /* the input and result columns; result i is stored in the buffers room[i] */
-    const mr_room *room;
+    const mr_column_buffers *room;
     mr_step_cache *cache;
     const struct mr_vector *vector;
     size_t rows;

@@ -184,5 +184,5 @@ void mr_compute_text(const mr_vector *vector, const mr_step *step, mr_column *co
             out->strings[i] = x[i].size ? substring(x[i], (int64_t)b->numbers[i], (int64_t)c->numbers[i]) : x[i];
         }
     }
-    mr_nulls_clear(out, rows);
+    mr_nulls_zero_values(out, rows);
 }

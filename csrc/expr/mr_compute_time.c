@@ -76,5 +76,5 @@ void mr_compute_time(mr_operation operation, mr_column *out, const mr_column *a,
         for (size_t i = 0; i < rows; i++)
             to[i] = (uint64_t)convert_time(out->type, a->type, (int64_t)a->numbers[i]);
     }
-    mr_nulls_clear(out, rows);
+    mr_nulls_zero_values(out, rows);
 }

@@ -231,7 +231,7 @@ static mr_status convert_number(mr_conversion operation, mr_column *out, const m
         }
         out->numbers[i] = (uint64_t)result;
     }
-    mr_nulls_clear(out, rows);
+    mr_nulls_zero_values(out, rows);
     return status == MR_OVERFLOW ? status : MR_OK;
 }
 

@@ -657,6 +657,6 @@ mr_status mr_list_compute(mr_list_call *call, mr_column *out, const mr_column *a
         else
             out->numbers[row] = result.number;
     }
-    mr_nulls_clear(out, rows);
+    mr_nulls_zero_values(out, rows);
     return MR_OK;
 }

@@ -157,6 +157,6 @@ mr_status mr_split_compute(mr_list_call *call, mr_column *out, const mr_column *
             return put_json_list(split, arena, &call->fault.text) ? MR_CORRUPT : MR_NEED_ROOM;
         }
     }
-    mr_nulls_clear(out, rows);
+    mr_nulls_zero_values(out, rows);
     return MR_OK;
 }

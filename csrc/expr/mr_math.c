@@ -321,7 +321,7 @@ static mr_status check_range(bool is_strict, mr_column *out, const mr_column *a,
         }
         mr_nulls_add(out, i, rows);
     }
-    mr_nulls_clear(out, rows);
+    mr_nulls_zero_values(out, rows);
     return MR_OK;
 }
 
@@ -355,6 +355,6 @@ mr_status mr_math(mr_math_operation operation, mr_column *out, const mr_column *
             ROWS
                 to[i] = (uint64_t)(((x[i] > 0) - (x[i] < 0)) * unit);
     }
-    mr_nulls_clear(out, rows);
+    mr_nulls_zero_values(out, rows);
     return status;
 }

@@ -35,7 +35,7 @@ static inline void mr_nulls_add(mr_column *out, size_t row, size_t rows)
 }
 
 /* Sets the value of every null row to 0 or the empty string. The null flags are unchanged. */
-static inline void mr_nulls_clear(mr_column *out, size_t rows)
+static inline void mr_nulls_zero_values(mr_column *out, size_t rows)
 {
     const uint8_t *null = out->null;
     if (out->nulls && mr_type_is_text(out->type)) {

@@ -75,7 +75,7 @@ typedef struct {
 } mr_shape_cursor;
 
 /* Returns the number of entries that each output buffer of mr_shapes_next() needs for a text of `size` bytes. */
-static inline size_t mr_shapes_room(size_t size)
+static inline size_t mr_shapes_capacity(size_t size)
 {
     return size + size / 2 + 64;
 }

@@ -77,14 +77,14 @@ INLINE mr_string strip(const mr_str_options *options, mr_string text)
 {
     size_t start = 0, end = text.size, size;
     while (options->operation != MR_STR_STRIP_END && start < end && options->has_byte[text.at[start]]) {
-        for (size = 1; start + size < end && mr_continues(text.at[start + size]);)
+        for (size = 1; start + size < end && mr_is_continuation_byte(text.at[start + size]);)
             size++;
         if (!is_in_strip_set(options, text.at + start, size))
             break;
         start += size;
     }
     while (options->operation != MR_STR_STRIP_START && start < end && options->has_byte[text.at[end - 1]]) {
-        for (size = 1; size < end - start && mr_continues(text.at[end - size]);)
+        for (size = 1; size < end - start && mr_is_continuation_byte(text.at[end - size]);)
             size++;
         if (!is_in_strip_set(options, text.at + end - size, size))
             break;
@@ -281,6 +281,6 @@ mr_status mr_str(const mr_str_options *options, mr_column *out, const mr_column 
                 mr_nulls_add(out, i, rows);
         }
     }
-    mr_nulls_clear(out, rows);
+    mr_nulls_zero_values(out, rows);
     return MR_OK;
 }

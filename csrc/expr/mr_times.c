@@ -53,7 +53,7 @@ INLINE int times_in_range(const mr_column *column, size_t rows)
 /* Zeroes the values of null rows. Returns MR_OVERFLOW if a resulting time is outside the years 1 to 9999. */
 INLINE mr_status finish_column(mr_column *out, size_t rows)
 {
-    mr_nulls_clear(out, rows);
+    mr_nulls_zero_values(out, rows);
     return times_in_range(out, rows) ? MR_OK : MR_OVERFLOW;
 }
 
@@ -140,7 +140,7 @@ INLINE mr_status part(mr_column *out, const mr_column *a, size_t rows, mr_time_p
         break;
     }
     mr_nulls_join(out, a, a, rows);
-    mr_nulls_clear(out, rows);
+    mr_nulls_zero_values(out, rows);
     return MR_OK;
 }
 
@@ -347,7 +347,7 @@ size_t mr_times_parse(mr_column *out, const mr_column *a, size_t rows, const cha
         }
         out->numbers[i] = (uint64_t)value;
     }
-    mr_nulls_clear(out, rows);
+    mr_nulls_zero_values(out, rows);
     return first_invalid;
 }
 

@@ -10,7 +10,7 @@
 void mr_json_begin(mr_json *json, size_t offset)
 {
     mr_json_marks_begin(&json->marks, offset);
-    json->marks.wanted = MR_JSON_SCAN_LEAST;
+    json->marks.wanted = MR_JSON_SCAN_MIN;
     json->next = offset;
     json->fault = MR_JSON_SOUND;
 }
@@ -314,7 +314,7 @@ mr_status mr_json_read(mr_json *json, const uint8_t *text, size_t len, size_t st
     for (;;) {
         /* Parse the lines whose marks have been found. */
         for (; marks->line < marks->line_count && *rows < MR_BATCH; marks->before = marks->lines[marks->line++]) {
-            size_t start = mr_json_behind(marks, marks->before), end = marks->at[marks->lines[marks->line]];
+            size_t start = mr_json_offset_after(marks, marks->before), end = marks->at[marks->lines[marks->line]];
             json->next = start;
             if (start >= stop)
                 return MR_OK;
@@ -331,11 +331,11 @@ mr_status mr_json_read(mr_json *json, const uint8_t *text, size_t len, size_t st
             }
             json->start[(*rows)++] = start;
         }
-        json->next = mr_json_behind(marks, marks->before);
+        json->next = mr_json_offset_after(marks, marks->before);
         /* Try the fast path, which needs no marks, before scanning for more. */
         if (marks->line == marks->line_count && json->next != fast_path_offset) {
             fast_path_offset = json->next;
-            take_flat_lines(&walk, len, stop, rows);
+            parse_flat_lines(&walk, len, stop, rows);
         }
         size_t unscanned = len - marks->scanned;
         if (*rows || json->next >= stop || (final ? !unscanned : unscanned < MR_MASK_LANE))

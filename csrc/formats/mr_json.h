@@ -76,7 +76,7 @@ typedef enum {
     MR_JSON_STATED = 0,  /* declared type: strings accept any value verbatim, and floats accept quoted numbers */
     MR_JSON_GUESSED = 1, /* inferred type: no coercion, and floats reject ints that would be rounded */
     MR_JSON_PARSED = 2   /* ints and floats accept quoted numbers, and missing-value markers (mr_missing.h) as null */
-} mr_json_taking;
+} mr_json_coercion;
 
 /* The hash of a non-column key and the number of the line that contains it, for detecting duplicates. */
 typedef struct {
@@ -97,7 +97,7 @@ typedef struct {
     /* A JSON column that receives the whole line if the line has an unselected key, and null otherwise. MR_JSON_NONE if
      * there is no such column. */
     uint32_t rest;
-    const uint8_t *guessed; /* for each column, an mr_json_taking */
+    const uint8_t *guessed; /* for each column, an mr_json_coercion */
     mr_column *column;      /* output columns for MR_BATCH rows; the caller sets their types */
     uint32_t *seen;         /* for each column, 1 + the last row that has a value for it */
     uint8_t *spare;         /* scratch buffer for unescaped strings, as large as the text */
@@ -134,7 +134,7 @@ mr_status mr_json_read(mr_json *json, const uint8_t *text, size_t len, size_t st
 static inline size_t mr_json_row_end(const mr_json *json)
 {
     const mr_json_marks *marks = &json->marks;
-    return marks->line < marks->line_count ? mr_json_behind(marks, marks->lines[marks->line]) : 0;
+    return marks->line < marks->line_count ? mr_json_offset_after(marks, marks->lines[marks->line]) : 0;
 }
 
 #endif

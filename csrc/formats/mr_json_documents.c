@@ -19,7 +19,7 @@ static inline int is_close_bracket(uint8_t byte)
 }
 
 /* Updates the quote and escape state for one byte inside a string. */
-static inline void advance_in_string(mr_json_place *state, uint8_t byte)
+static inline void advance_in_string(mr_json_scan_state *state, uint8_t byte)
 {
     state->in_string = state->is_escaped || byte != '"';
     state->is_escaped = !state->is_escaped && byte == '\\';
@@ -27,7 +27,7 @@ static inline void advance_in_string(mr_json_place *state, uint8_t byte)
 
 /* Converts a byte outside any row's brackets: punctuation between rows becomes a newline or a space, and other bytes
  * are copied. Returns the advanced `out`. */
-static uint8_t *convert_top_level_byte(mr_json_place *state, uint8_t byte, uint8_t *out)
+static uint8_t *convert_top_level_byte(mr_json_scan_state *state, uint8_t byte, uint8_t *out)
 {
     int is_bracket = byte == (state->in_array ? ']' : '[');
     if (is_bracket || byte == ',' || is_blank(byte)) {
@@ -46,11 +46,11 @@ static uint8_t *convert_top_level_byte(mr_json_place *state, uint8_t byte, uint8
     return out;
 }
 
-size_t mr_json_to_lines(mr_json_place *saved_state, const uint8_t *text, size_t len, uint8_t *out)
+size_t mr_json_to_lines(mr_json_scan_state *saved_state, const uint8_t *text, size_t len, uint8_t *out)
 {
     static const uint8_t is_special[256] = {['"'] = 1, ['\\'] = 1, ['\n'] = 1, ['{'] = 1,
                                             ['}'] = 1, ['['] = 1,  [']'] = 1};
-    mr_json_place state = *saved_state;
+    mr_json_scan_state state = *saved_state;
     uint8_t *begin = out;
     for (const uint8_t *end = text + len; text < end;) {
         if (state.depth && !state.is_escaped)
@@ -73,9 +73,10 @@ size_t mr_json_to_lines(mr_json_place *saved_state, const uint8_t *text, size_t 
     return (size_t)(out - begin);
 }
 
-size_t mr_json_outline(mr_json_place *saved_state, const uint8_t *text, size_t len, uint64_t depth_max, uint8_t *out)
+size_t mr_json_outline(mr_json_scan_state *saved_state, const uint8_t *text, size_t len, uint64_t depth_max,
+                       uint8_t *out)
 {
-    mr_json_place state = *saved_state;
+    mr_json_scan_state state = *saved_state;
     uint8_t *begin = out;
     for (size_t i = 0; i < len; i++) {
         uint8_t byte = text[i];

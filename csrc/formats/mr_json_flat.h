@@ -70,7 +70,7 @@ static inline size_t string_size(const uint8_t *cursor, int *non_ascii)
 
 /* Unescapes the string whose content begins at `start` into column `c`. Returns the offset after its closing quote, or
  * 0 to fall back to the general parser. */
-static size_t take_flat_escaped(line_walk *walk, size_t start, uint32_t c)
+static size_t parse_flat_escaped(line_walk *walk, size_t start, uint32_t c)
 {
     /* The general parser can skip a string without decoding it. */
     if (c == MR_JSON_NONE || walk->json->column[c].type != MR_TYPE_STRING)
@@ -84,7 +84,7 @@ static size_t take_flat_escaped(line_walk *walk, size_t start, uint32_t c)
 
 /* Parses the string that opens at `offset`. Returns the offset after its closing quote, or 0 to fall back to the
  * general parser. */
-static inline size_t take_flat_string(line_walk *walk, size_t offset, size_t len, uint32_t column)
+static inline size_t parse_flat_string(line_walk *walk, size_t offset, size_t len, uint32_t column)
 {
     size_t start = ++offset, size;
     int non_ascii = 0;
@@ -95,7 +95,7 @@ static inline size_t take_flat_string(line_walk *walk, size_t offset, size_t len
         offset += size;
     } while (size == LOOK);
     if (walk->text[offset] != '"')
-        return take_flat_escaped(walk, start, column);
+        return parse_flat_escaped(walk, start, column);
     if (column == MR_JSON_NONE)
         return offset + 1;
     mr_string content = {walk->text + start, offset - start};
@@ -108,11 +108,11 @@ static inline size_t take_flat_string(line_walk *walk, size_t offset, size_t len
 
 /* Parses the scalar at `offset` into column `c`, or skips it if `c` is MR_JSON_NONE. Sets *is_null for a null in a
  * column. Returns the offset after the value, or 0 to fall back to the general parser. */
-static inline size_t take_flat_value(line_walk *walk, size_t offset, size_t len, uint32_t c, int *is_null)
+static inline size_t parse_flat_value(line_walk *walk, size_t offset, size_t len, uint32_t c, int *is_null)
 {
     const uint8_t *text = walk->text + offset;
     if (*text == '"')
-        return take_flat_string(walk, offset, len, c);
+        return parse_flat_string(walk, offset, len, c);
     size_t size = value_size(text);
     if (size == LOOK || !size)
         return 0;
@@ -140,7 +140,7 @@ static inline size_t take_flat_value(line_walk *walk, size_t offset, size_t len,
 }
 
 /* Parses a short number at `offset` into a numeric column. Returns the offset after it, or 0 for any other value. */
-static inline size_t take_flat_number(line_walk *walk, size_t offset, mr_column *column)
+static inline size_t parse_flat_number(line_walk *walk, size_t offset, mr_column *column)
 {
     const uint8_t *text = walk->text + offset;
     uint64_t *number = &column->numbers[walk->row];
@@ -192,7 +192,7 @@ static inline size_t end_flat_line(line_walk *walk, size_t offset, uint64_t null
 
 /* Parses the line at `start` if its keys and whitespace match the previous line (json->gap). Returns the offset after
  * the line, or 0 if it does not match. */
-static inline size_t take_equal_line(line_walk *walk, size_t start, size_t len)
+static inline size_t parse_same_layout_line(line_walk *walk, size_t start, size_t len)
 {
     mr_json *json = walk->json;
     uint64_t null_keys = 0;
@@ -205,10 +205,10 @@ static inline size_t take_equal_line(line_walk *walk, size_t start, size_t len)
         offset += gap->size;
         size_t value_end = 0;
         if (gap->column != MR_JSON_NONE && json->column[gap->column].type <= MR_TYPE_FLOAT)
-            value_end = take_flat_number(walk, offset, &json->column[gap->column]);
+            value_end = parse_flat_number(walk, offset, &json->column[gap->column]);
         if (!value_end) {
             int is_null = 0;
-            value_end = take_flat_value(walk, offset, len, gap->column, &is_null);
+            value_end = parse_flat_value(walk, offset, len, gap->column, &is_null);
             if (!value_end)
                 return 0;
             null_keys |= (uint64_t)is_null << i;
@@ -221,7 +221,7 @@ static inline size_t take_equal_line(line_walk *walk, size_t start, size_t len)
 
 /* Parses the line at `start` if it has exactly the cached keys, and records the text between its values in json->gap.
  * Returns the offset after the line, or 0 to fall back to the general parser. */
-static size_t take_flat_line(line_walk *walk, size_t start, size_t len)
+static size_t parse_flat_line(line_walk *walk, size_t start, size_t len)
 {
     mr_json *json = walk->json;
     const mr_json_object *object = &json->object[0];
@@ -247,7 +247,7 @@ static size_t take_flat_line(line_walk *walk, size_t start, size_t len)
         all_gaps_fit &= gap->size < GAP;
         memcpy(gap->text, text + gap_start, gap->size < GAP ? gap->size : GAP);
         int is_null = 0;
-        offset = take_flat_value(walk, offset, len, key->column, &is_null);
+        offset = parse_flat_value(walk, offset, len, key->column, &is_null);
         if (!offset)
             return 0;
         null_keys |= (uint64_t)is_null << i;
@@ -274,7 +274,7 @@ static int is_flat(const mr_json *json)
 }
 
 /* Parses lines on the fast path, starting at json->next, until a line does not match or the batch is full. */
-static void take_flat_lines(line_walk *walk, size_t len, size_t stop, size_t *rows)
+static void parse_flat_lines(line_walk *walk, size_t len, size_t stop, size_t *rows)
 {
     mr_json *json = walk->json;
     size_t next = json->next, first_row = *rows;
@@ -284,10 +284,10 @@ static void take_flat_lines(line_walk *walk, size_t len, size_t stop, size_t *ro
     while (*rows < MR_BATCH && next < stop && walk->spare - json->spare < DECODED_BYTES) {
         uint8_t *saved_scratch = walk->spare; /* a failed attempt releases its scratch space */
         walk->row = *rows;
-        size_t line_end = json->gaps && next >= BEFORE ? take_equal_line(walk, next, len) : 0;
+        size_t line_end = json->gaps && next >= BEFORE ? parse_same_layout_line(walk, next, len) : 0;
         if (!line_end) {
             walk->spare = saved_scratch;
-            line_end = take_flat_line(walk, next, len);
+            line_end = parse_flat_line(walk, next, len);
         }
         if (!line_end) {
             walk->spare = saved_scratch;
@@ -301,7 +301,7 @@ static void take_flat_lines(line_walk *walk, size_t len, size_t stop, size_t *ro
     json->next = next;
     mr_json_marks_begin(&json->marks, next);
     if (*rows - first_row >= MANY)
-        json->marks.wanted = MR_JSON_SCAN_LEAST; /* few lines need marks */
+        json->marks.wanted = MR_JSON_SCAN_MIN; /* few lines need marks */
 }
 
 #endif

@@ -72,7 +72,7 @@ mr_status mr_json_marks_scan(mr_json_marks *marks, const uint8_t *text, size_t l
         marks->scanned = len;
     }
     uint32_t last = marks->line_count ? marks->lines[marks->line_count - 1] : 0;
-    if (mr_json_behind(marks, last) < len) { /* the last line has no LF */
+    if (mr_json_offset_after(marks, last) < len) { /* the last line has no LF */
         marks->lines[marks->line_count++] = marks->found;
         marks->at[marks->found++] = (uint32_t)len;
     }

@@ -10,9 +10,9 @@
 #include "base/mr_mask.h"
 #include "base/mr_status.h"
 
-#define MR_JSON_SCAN 32768      /* maximum bytes per scan */
-#define MR_JSON_SCAN_LEAST 1024 /* bytes in the first scan */
-#define MR_JSON_MASKS 4         /* masks per lane: quotes, backslashes, structural characters, line ends */
+#define MR_JSON_SCAN 32768    /* maximum bytes per scan */
+#define MR_JSON_SCAN_MIN 1024 /* bytes in the first scan */
+#define MR_JSON_MASKS 4       /* masks per lane: quotes, backslashes, structural characters, line ends */
 
 typedef struct {
     mr_json_mask_fn mask;
@@ -37,7 +37,7 @@ void mr_json_marks_begin(mr_json_marks *marks, size_t offset);
 mr_status mr_json_marks_scan(mr_json_marks *marks, const uint8_t *text, size_t len, int final);
 
 /* Returns the offset after the line end with index `mark`, or the text's length if the last line has no LF. */
-static inline size_t mr_json_behind(const mr_json_marks *marks, uint32_t mark)
+static inline size_t mr_json_offset_after(const mr_json_marks *marks, uint32_t mark)
 {
     size_t next_line = (uint32_t)(marks->at[mark] + 1);
     return next_line < marks->len ? next_line : marks->len;

@@ -230,7 +230,7 @@ static int put_number(line_walk *walk, uint32_t c, mr_string text)
 /* Stores `text` verbatim in column `c`. Returns 0 if it is not valid UTF-8. */
 static int put_text(line_walk *walk, uint32_t c, mr_string text)
 {
-    if (!mr_bytes_are_plain(text.at, text.size) && !mr_utf8_is_valid(walk->vector, text.at, text.size))
+    if (!mr_bytes_are_short_ascii(text.at, text.size) && !mr_utf8_is_valid(walk->vector, text.at, text.size))
         return fail(walk, MR_JSON_NOT_UTF8, (size_t)(text.at - walk->text) + mr_utf8_valid(text.at, text.size), c);
     walk->json->column[c].strings[walk->row] = text;
     return 1;

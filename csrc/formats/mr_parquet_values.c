@@ -310,7 +310,7 @@ static size_t string_array_size(const mr_parquet_leaf *leaf, size_t count)
     return leaf->physical == MR_PARQUET_BYTE_ARRAY || mr_type_is_text(leaf->type) ? (count + 1) * sizeof(mr_string) : 0;
 }
 
-size_t mr_parquet_dictionary_room(const mr_parquet_leaf *leaf, size_t count)
+size_t mr_parquet_dictionary_buffer_size(const mr_parquet_leaf *leaf, size_t count)
 {
     int has_numbers = !mr_type_is_text(leaf->type) && !is_verbatim(leaf);
     return string_array_size(leaf, count) + (has_numbers ? (count + 1) * sizeof(uint64_t) : 0);

@@ -68,7 +68,7 @@ size_t mr_parquet_convert(const mr_parquet_leaf *leaf, mr_parquet_values values,
 const uint8_t *mr_parquet_split(const uint8_t *cursor, const uint8_t *end, size_t count, mr_string *strings);
 
 /* Returns the size in bytes of the buffer that mr_parquet_dictionary_load() needs in addition to the page. */
-size_t mr_parquet_dictionary_room(const mr_parquet_leaf *leaf, size_t count);
+size_t mr_parquet_dictionary_buffer_size(const mr_parquet_leaf *leaf, size_t count);
 
 /* Loads a dictionary from its decompressed page, which must outlive it. `page` and `buffer` must be 8-byte aligned, and
  * `page` needs 8 writable bytes after `size`. The caller sets the dictionary's serial number. */

@@ -62,7 +62,7 @@ void mr_group_records_of_table(mr_group_records *records, const mr_grouping_tabl
             max_value_size = COUNT_BYTES;
         else
             max_value_size = mr_states_size(table->states, states);
-        if (!record_fits(records, out, mr_grouping_key_room(table, *next) + max_value_size))
+        if (!record_fits(records, out, mr_grouping_key_size_max(table, *next) + max_value_size))
             return;
         uint8_t *value = mr_grouping_put_key(table, *next, 0, table->key_count, out);
         uint8_t *end;
@@ -81,7 +81,7 @@ void mr_group_records_of_values(mr_group_records *records, const mr_grouping_tab
 {
     const uint32_t series_column = table->by_count - 1;
     for (uint8_t *out = begin_batch(records); *next < table->used; ++*next) {
-        if (!record_fits(records, out, mr_grouping_key_room(table, *next) + MR_ORDERED_NUMBER_MAX + COUNT_BYTES))
+        if (!record_fits(records, out, mr_grouping_key_size_max(table, *next) + MR_ORDERED_NUMBER_MAX + COUNT_BYTES))
             return;
         uint8_t *group_end = mr_grouping_put_key(table, *next, 0, series_column, out),
                 *suffix = mr_ordered_put_int(group_end, series);
@@ -141,7 +141,7 @@ static uint8_t *put_other_state(const mr_state *state, const mr_column *column, 
                                    is_text ? column->strings[row].size : 0};
         return mr_top_put(words, is_text, out);
     }
-    if (mr_state_is_placed(state))
+    if (mr_state_has_order_key(state))
         out = mr_varint_put(out, other->numbers[row] + 1);
     if (is_text) {
         out = mr_varint_put(out, column->strings[row].size + 1);

@@ -80,7 +80,7 @@ void mr_grouping_clear(mr_grouping_table *table)
     table->arena = (mr_state_arena){table->bottom, table->top};
     mr_group_index_clear(&table->index);
     if (table->has_partials)
-        mr_partials_place(&table->partials);
+        mr_partials_compute_layout(&table->partials);
 }
 
 size_t mr_grouping_bytes(const mr_grouping_table *table)
@@ -706,7 +706,7 @@ static int add_rows(mr_grouping_table *table, const mr_column *columns, size_t f
     uint64_t *state_rows[MR_BATCH], old_group_count = table->used;
     size_t arena_words = 0, cell_words = table->partials.words;
     for (uint32_t s = 0; s < states->count; s++)
-        arena_words += mr_state_room(&states->state[s], columns, from, from + count);
+        arena_words += mr_state_arena_bound(&states->state[s], columns, from, from + count);
     if (!find_groups(table, columns, from, count, arena_words, group_ids))
         return 0;
     mr_group_index_credit(&table->index, count);
@@ -726,7 +726,7 @@ static int add_rows(mr_grouping_table *table, const mr_column *columns, size_t f
         if (cell_words && !table->partials.partial[s].is_left)
             continue;
         if (table->used == 1 &&
-            mr_state_add_all(&states->state[s], columns, state_row_of(table, 1), from, from + count))
+            mr_state_add_to_one_group(&states->state[s], columns, state_row_of(table, 1), from, from + count))
             continue;
         if (!has_state_rows++)
             find_state_rows(table, group_ids, count, state_rows + from);
@@ -805,8 +805,8 @@ static int add_to_series(mr_grouping_table *table, const mr_column *columns, siz
     return 1;
 }
 
-mr_status mr_grouping_pass(mr_grouping_table *table, const mr_column *columns, size_t rows, size_t *next,
-                           mr_radix *radix, uint32_t *chunks_needed)
+mr_status mr_grouping_bypass(mr_grouping_table *table, const mr_column *columns, size_t rows, size_t *next,
+                             mr_radix *radix, uint32_t *chunks_needed)
 {
     const uint8_t count_of_one[] = {0, 1};
     series_keys encoded;

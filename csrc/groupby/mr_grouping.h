@@ -126,8 +126,8 @@ mr_status mr_grouping_add(mr_grouping_table *table, const mr_column *columns, si
  *
  * On MR_NEED_ROOM, the sort buffer needs *chunks_needed chunks for the next record. If that is 0, grow `keys` instead.
  */
-mr_status mr_grouping_pass(mr_grouping_table *table, const mr_column *columns, size_t rows, size_t *next,
-                           mr_radix *radix, uint32_t *chunks_needed);
+mr_status mr_grouping_bypass(mr_grouping_table *table, const mr_column *columns, size_t rows, size_t *next,
+                             mr_radix *radix, uint32_t *chunks_needed);
 
 /* ---- reading groups, which are numbered from 0 here ------------------------------------- */
 
@@ -135,7 +135,7 @@ mr_status mr_grouping_pass(mr_grouping_table *table, const mr_column *columns, s
 const uint8_t *mr_grouping_key(const mr_grouping_table *table, uint64_t group, size_t *size);
 
 /* Returns an upper bound on the size of a group's normalized key. */
-size_t mr_grouping_key_room(const mr_grouping_table *table, uint64_t group);
+size_t mr_grouping_key_size_max(const mr_grouping_table *table, uint64_t group);
 
 /* Writes columns [first, stop) of a group's normalized key, followed by 8 zero bytes. Returns the end of the columns.
  */

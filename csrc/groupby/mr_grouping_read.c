@@ -17,7 +17,7 @@ uint8_t *mr_grouping_put_key(const mr_grouping_table *table, uint64_t group, uin
         } else if (key_is_null(table, key, k)) {
             *out++ = MR_ORDERED_NULL;
         } else if (mr_type_is_text(type)) {
-            *out = mr_ordered_first(type);
+            *out = mr_ordered_string_tag(type);
             out = mr_ordered_put_string(out + 1, key_string(words), k + 1 == table->key_count && !table->apart);
         } else {
             out = type == MR_TYPE_FLOAT ? mr_ordered_put_float(out, mr_float_of_ordered(*words))
@@ -34,7 +34,7 @@ const uint8_t *mr_grouping_key(const mr_grouping_table *table, uint64_t group, s
     return table->keys;
 }
 
-size_t mr_grouping_key_room(const mr_grouping_table *table, uint64_t group)
+size_t mr_grouping_key_size_max(const mr_grouping_table *table, uint64_t group)
 {
     const uint64_t *key = key_of(table, group + 1);
     size_t size = table->key_count * KEY_VALUE_MAX;

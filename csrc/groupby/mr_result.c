@@ -85,7 +85,7 @@ static inline const uint8_t *get_string(const uint8_t *key, mr_type type, mr_str
     const uint64_t first = (low - ones) & ~low & ones << 7, second = (high - ones) & ~high & ones << 7;
     const size_t terminator =
         first ? (size_t)__builtin_ctzll(first) / 8 : 8 + (size_t)__builtin_ctzll(second | 1ull << 63) / 8;
-    if (*key != mr_ordered_first(type) || terminator == 15 || key[terminator + 1] == 0xFF)
+    if (*key != mr_ordered_string_tag(type) || terminator == 15 || key[terminator + 1] == 0xFF)
         return 0;
     *text = (mr_string){key + 1, terminator - 1};
     return key + terminator + 1;
@@ -336,10 +336,10 @@ static int read_states_batch(mr_result_table *table, const uint8_t **values, con
 mr_status mr_result_read(mr_result_table *table, const uint8_t *block, size_t size, size_t *offset, size_t *rows)
 {
     const uint8_t *next = block + *offset, *end = block + size, *keys[MR_BATCH], *key_ends[MR_BATCH];
-    const uint8_t *values[MR_STATES_LOADED], *value_ends[MR_STATES_LOADED];
+    const uint8_t *values[MR_STATES_LOAD_BATCH], *value_ends[MR_STATES_LOAD_BATCH];
     size_t step = LOADED_WORDS / table->folder->states->words;
-    if (step > MR_STATES_LOADED)
-        step = MR_STATES_LOADED;
+    if (step > MR_STATES_LOAD_BATCH)
+        step = MR_STATES_LOAD_BATCH;
     else if (!step)
         step = 1;
     size_t row = 0, key_size, value_size;

@@ -145,7 +145,7 @@ static int select_of_group(const mr_top_selector *selector, const uint8_t *data,
         const uint8_t *value = mr_buckets_value(data + entries[i].at + entries[i].len, &value_size), *key = 0;
         if (value_size && *value >= MR_FLAT_TAG)
             key = sort_key_of(value, value_size, selector->heads[*value - MR_FLAT_TAG], &size);
-        else if (!mr_rows_order(value, value + value_size, &key, &size))
+        else if (!mr_rows_get_sort_key(value, value + value_size, &key, &size))
             key = 0;
         if (!key)
             return 0;

@@ -125,7 +125,7 @@ size_t mr_lookup_text_bytes(const mr_column *column, size_t rows)
     return bytes;
 }
 
-size_t mr_lookup_room(const mr_column *columns, const uint32_t *by, uint32_t count, size_t rows)
+size_t mr_lookup_encoded_size(const mr_column *columns, const uint32_t *by, uint32_t count, size_t rows)
 {
     size_t size = rows * count * 8;
     for (uint32_t b = 0; b < count; b++)

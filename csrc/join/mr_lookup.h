@@ -75,7 +75,7 @@ size_t mr_lookup_layout(mr_lookup_table *table, uint8_t *base);
 /* ---- keys ------------------------------------------------------------------------------ */
 
 /* Returns the size of the `out` buffer that mr_lookup_encode() needs. */
-size_t mr_lookup_room(const mr_column *columns, const uint32_t *by, uint32_t count, size_t rows);
+size_t mr_lookup_encoded_size(const mr_column *columns, const uint32_t *by, uint32_t count, size_t rows);
 
 /* Encodes the join key as a single column: one float column becomes integers, and several columns become strings stored
  * in `out`. A key is null if any of its columns is null. */

@@ -177,7 +177,7 @@ ALWAYS_INLINE value *split_at_spaces(const mr_mapper *machine, value text, size_
 }
 
 /* Returns whether `part` occurs in `text` at `offset`, and charges the comparison to the work budget. */
-ALWAYS_INLINE int continues_at(mr_mapper *machine, value text, size_t offset, value part)
+ALWAYS_INLINE int text_matches_at(mr_mapper *machine, value text, size_t offset, value part)
 {
     machine->work_left -= part.size;
     return text.size - offset >= part.size && mr_bytes_same(text.text + offset, part.text, part.size);
@@ -196,7 +196,7 @@ ALWAYS_INLINE value *split_at_separator(mr_mapper *machine, value text, size_t s
         uint64_t candidates = mask_of_range(text.text + lane, first_byte, first_byte) & first_bits(text.size - lane);
         while (candidates) {
             const size_t offset = lane + pop_bit(&candidates);
-            if (separator.size == 1 || (offset >= start && continues_at(machine, text, offset, separator))) {
+            if (separator.size == 1 || (offset >= start && text_matches_at(machine, text, offset, separator))) {
                 *item++ = text_between(text, start, offset);
                 start = offset + separator.size;
             }
@@ -357,7 +357,7 @@ NEVER_INLINE int is_substring(mr_mapper *machine, value *result, value part, val
         const uint8_t first_byte = part.text[0];
         uint64_t candidates = mask_of_range(text.text + lane, first_byte, first_byte) & first_bits(text.size - lane);
         while (candidates)
-            if (continues_at(machine, text, lane + pop_bit(&candidates), part))
+            if (text_matches_at(machine, text, lane + pop_bit(&candidates), part))
                 return set_bool(result, 1);
         if (machine->work_left < 0)
             return 0;

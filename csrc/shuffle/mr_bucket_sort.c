@@ -208,7 +208,7 @@ static __attribute__((noinline)) void sort_by_codes(entry *entries, size_t n)
     mr_word_code code;
     for (size_t i = 0; i < SAMPLE; i++)
         sample[i] = entries[i * n / SAMPLE].word;
-    mr_word_code_make(&code, sample, SAMPLE);
+    mr_word_code_build(&code, sample, SAMPLE);
 
     packed_entry *front = (packed_entry *)entries;
     packed_entry *back = front + n;

@@ -72,7 +72,7 @@ static inline size_t mr_buckets_ranges(size_t weight, uint32_t partitions)
 }
 
 /* Returns a buffer size that is sufficient for one record. */
-static inline size_t mr_buckets_room(size_t key_size, size_t value_size)
+static inline size_t mr_buckets_size_for_record(size_t key_size, size_t value_size)
 {
     return key_size + value_size + MR_RECORD_OVERHEAD + MR_BUCKETS_RECORD_ROOM + MR_BUCKETS_SLACK;
 }
@@ -83,7 +83,7 @@ static inline int mr_buckets_add(mr_buckets_buffer *buffer, uint32_t partition, 
 {
     uint8_t *data = buffer->data;
     const size_t used = buffer->used, count = buffer->count, capacity = buffer->room;
-    if (used + count * MR_BUCKETS_RECORD_ROOM + mr_buckets_room(key_size, value_size) > capacity)
+    if (used + count * MR_BUCKETS_RECORD_ROOM + mr_buckets_size_for_record(key_size, value_size) > capacity)
         return 0;
     *((mr_buckets_start *)(void *)(data + capacity) - 1 - count) = (mr_buckets_start){(uint32_t)used, partition};
     uint8_t *out = mr_varint_put(data + used, key_size);

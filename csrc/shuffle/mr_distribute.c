@@ -319,8 +319,8 @@ mr_status mr_distribute_lines(mr_distributor *distributor, const mr_line_feed *f
         size_t n = 0, filled = 0, position = *consumed, step;
         while (n < MR_KEY_BATCH && filled < BATCH_BYTES &&
                (step = next_line(order, text + position, len - position, final, &line_lens[n]))) {
-            size_t key_max =
-                line_lens[n] <= SHORT_LINE ? short_key_max : mr_line_key_room(order, text + position, line_lens[n]);
+            size_t key_max = line_lens[n] <= SHORT_LINE ? short_key_max
+                                                        : mr_line_key_tight_bound(order, text + position, line_lens[n]);
             size_t record_max = key_max + line_lens[n] + MR_LINE_RECORD_OVERHEAD;
             if (record_max > feed->room - filled) {
                 distributor->long_size = n ? 0 : record_max;

@@ -71,7 +71,7 @@ static void put_key_column(mr_flat_part part, const mr_column column, size_t fir
             *out++ = MR_ORDERED_NULL;
         } else if (mr_type_is_text(column.type)) {
             const mr_string text = column.strings[first + i];
-            *out = mr_ordered_first(column.type);
+            *out = mr_ordered_string_tag(column.type);
             out = mr_ordered_put_string(out + 1, text, part.is_open);
             is_lossy[i] |= (size_t)(out - ends[i]) > text.size + 2;
         } else if (part.as_float) {

@@ -256,8 +256,9 @@ static uint8_t *put_human(const mr_key_field *field, span text, uint8_t *out)
 /* -g */
 
 #define GENERAL_BYTES_MAX 11
-#define DIGITS_MAX 11600 /* more digits than any midpoint between two long doubles has, even with a 113-bit mantissa \
-                          */
+#define DIGITS_MAX                                                                                    \
+    11600 /* more digits than any midpoint between two long doubles has, even with a 113-bit mantissa \
+           */
 
 /* Returns whether `text` starts with the lower-case letters `lower`, ignoring case. */
 static inline int starts_with(span text, const char *lower)
@@ -579,7 +580,7 @@ size_t mr_line_key_bound(const mr_line_order *order, size_t len)
     return bound;
 }
 
-size_t mr_line_key_room(const mr_line_order *order, const uint8_t *line, size_t len)
+size_t mr_line_key_tight_bound(const mr_line_order *order, const uint8_t *line, size_t len)
 {
     size_t bound = 0;
     for (const mr_key_field *field = order->fields; field < order->fields + order->field_count; field++)

@@ -44,7 +44,7 @@ size_t mr_line_key_bound(const mr_line_order *order, size_t len);
 
 /* Returns the buffer size that mr_line_key() needs for this line. It locates the fields, so it is slower than
  * mr_line_key_bound(), but much tighter for a long line with short fields. */
-size_t mr_line_key_room(const mr_line_order *order, const uint8_t *line, size_t len);
+size_t mr_line_key_tight_bound(const mr_line_order *order, const uint8_t *line, size_t len);
 
 /* Writes the key of a line, passed without its terminator. Returns the key's size, which is 0 if the order has no
  * fields. Reads only line[0, len), but may overwrite the whole buffer at `out`. */

@@ -295,8 +295,8 @@ mr_status mr_radix_add(mr_radix *radix, const uint8_t *key, size_t len, const ui
     return MR_OK;
 }
 
-mr_status mr_radix_take(mr_radix *radix, const mr_table *table, uint32_t document, mr_table_cursor *cursor,
-                        uint32_t *chunks_needed)
+mr_status mr_radix_add_table(mr_radix *radix, const mr_table *table, uint32_t document, mr_table_cursor *cursor,
+                             uint32_t *chunks_needed)
 {
     uint8_t scratch[MR_TABLE_SCRATCH] = {0};
     uint64_t slots[BATCH];

@@ -88,8 +88,8 @@ mr_status mr_radix_feed(mr_radix *radix, mr_tokenize_fn tokenize, const uint8_t 
  * A posting also stores `document`. A bytes value is `tag`, then the zigzag count in LEB128. On MR_NEED_ROOM, the pool
  * is full, and the cursor is at the next key, which needs *chunks_needed chunks.
  */
-mr_status mr_radix_take(mr_radix *radix, const mr_table *table, uint32_t document, mr_table_cursor *cursor,
-                        uint32_t *chunks_needed);
+mr_status mr_radix_add_table(mr_radix *radix, const mr_table *table, uint32_t document, mr_table_cursor *cursor,
+                             uint32_t *chunks_needed);
 
 #define MR_RADIX_ADD_SLACK 16 /* bytes that must be readable from the start of a key, however short it is */
 

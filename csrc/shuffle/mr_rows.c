@@ -25,7 +25,7 @@ static size_t text_size(const mr_column *column, size_t row)
     return mr_type_is_text(column->type) ? column->strings[row].size : 0;
 }
 
-size_t mr_rows_room(const mr_column *columns, uint32_t count, size_t row)
+size_t mr_rows_size_max(const mr_column *columns, uint32_t count, size_t row)
 {
     size_t size = HEAD_MAX;
     for (uint32_t c = 0; c < count; c++)
@@ -33,7 +33,7 @@ size_t mr_rows_room(const mr_column *columns, uint32_t count, size_t row)
     return size;
 }
 
-size_t mr_rows_key_room(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row)
+size_t mr_rows_key_size_max(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row)
 {
     size_t size = HEAD_MAX + MR_RADIX_ADD_SLACK;
     for (uint32_t k = 0; k < count; k++) /* each 00 byte is escaped as two bytes */
@@ -92,7 +92,7 @@ uint8_t *mr_rows_put_key(const mr_rows_key *keys, uint32_t count, const mr_colum
 
 /* ---- reading --------------------------------------------------------------------------- */
 
-const uint8_t *mr_rows_order(const uint8_t *cursor, const uint8_t *end, const uint8_t **key, size_t *size)
+const uint8_t *mr_rows_get_sort_key(const uint8_t *cursor, const uint8_t *end, const uint8_t **key, size_t *size)
 {
     uint64_t key_size;
     if (end - cursor < 4 || cursor[0] != TUPLE || cursor[1] != 2 || cursor[2] != BYTES)

@@ -39,10 +39,10 @@ typedef struct {
 } mr_rows_key;
 
 /* Returns an upper bound on the bytes that mr_rows_put() writes for a row. */
-size_t mr_rows_room(const mr_column *columns, uint32_t count, size_t row);
+size_t mr_rows_size_max(const mr_column *columns, uint32_t count, size_t row);
 
 /* Returns an upper bound on the bytes that mr_rows_put_key() writes, plus MR_RADIX_ADD_SLACK. */
-size_t mr_rows_key_room(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row);
+size_t mr_rows_key_size_max(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row);
 
 /* Encodes a row of `count` columns, and returns the end of the output. MR_ROWS_GROUPED rows get an empty sort key. */
 uint8_t *mr_rows_put(mr_rows_use use, const mr_column *columns, uint32_t count, size_t row, uint8_t *out);
@@ -52,6 +52,6 @@ uint8_t *mr_rows_put_key(const mr_rows_key *keys, uint32_t count, const mr_colum
 
 /* Reads the sort key of an encoded (sort key, row) pair into *key and *size. Returns the start of the row, or NULL if
  * the input is not such a pair. */
-const uint8_t *mr_rows_order(const uint8_t *cursor, const uint8_t *end, const uint8_t **key, size_t *size);
+const uint8_t *mr_rows_get_sort_key(const uint8_t *cursor, const uint8_t *end, const uint8_t **key, size_t *size);
 
 #endif

@@ -6,7 +6,7 @@ static inline uint8_t byte_at(uint64_t word, int position)
     return (uint8_t)(word >> (56 - 8 * position));
 }
 
-void mr_word_code_make(mr_word_code *code, const uint64_t *sample, size_t n)
+void mr_word_code_build(mr_word_code *code, const uint64_t *sample, size_t n)
 {
     /* The number of codes available to the words that agree in all bytes before `position`. One code is reserved for
      * words greater than every sampled word. */

@@ -21,7 +21,7 @@ typedef struct {
 } mr_word_code;
 
 /* Builds the code table from n > 0 sampled words. */
-void mr_word_code_make(mr_word_code *code, const uint64_t *sample, size_t n);
+void mr_word_code_build(mr_word_code *code, const uint64_t *sample, size_t n);
 
 /* Returns the code of a word that has a byte value not in the sample. This is the slow path of mr_word_code_of(). */
 uint32_t mr_word_code_of_unseen(const mr_word_code *code, uint64_t word);

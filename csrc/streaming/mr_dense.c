@@ -38,7 +38,7 @@ static int arena_has_space(const mr_dense *table, const mr_column *columns, size
 {
     size_t words = 0;
     for (uint32_t s = 1; s < table->states->count; s++)
-        words += mr_state_room(&table->states->state[s], columns, 0, rows);
+        words += mr_state_arena_bound(&table->states->state[s], columns, 0, rows);
     return words <= (size_t)(table->arena.end - table->arena.at);
 }
 
@@ -81,7 +81,7 @@ uint64_t mr_dense_count(const mr_dense *table, int64_t *min_key, int64_t *max_ke
     return count;
 }
 
-int mr_dense_join(mr_dense *table, const mr_dense *other)
+int mr_dense_merge(mr_dense *table, const mr_dense *other)
 {
     const mr_states *states = table->states;
     for (uint64_t n = 0; n < other->range; n++) {
@@ -91,7 +91,7 @@ int mr_dense_join(mr_dense *table, const mr_dense *other)
         uint64_t index = (uint64_t)(other->first + (int64_t)n) - (uint64_t)table->first;
         if (index >= table->range || states->limbs > (size_t)(table->arena.end - table->arena.at))
             return 0;
-        mr_states_join(states, group, group_at(table, index), &table->arena);
+        mr_states_combine(states, group, group_at(table, index), &table->arena);
     }
     return 1;
 }

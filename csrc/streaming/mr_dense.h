@@ -35,8 +35,8 @@ int mr_dense_add(mr_dense *table, mr_dense *older, const uint64_t *times, int64_
 uint64_t mr_dense_count(const mr_dense *table, int64_t *min_key, int64_t *max_key);
 
 /* Merges the groups of `other` into `table`. Afterwards `other` must live as long as `table`. Returns 0 if the groups
- * do not fit, possibly after merging some of them. mr_states_can_join() must be true for the states. */
-int mr_dense_join(mr_dense *table, const mr_dense *other);
+ * do not fit, possibly after merging some of them. mr_states_can_combine() must be true for the states. */
+int mr_dense_merge(mr_dense *table, const mr_dense *other);
 
 /* Encodes groups as records, starting at group index *next, until `out` is full, and advances *next. Returns the number
  * of bytes written. 0 means that no groups are left or, if *next is less than `range`, that `capacity` is too small. */

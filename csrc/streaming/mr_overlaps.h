@@ -14,7 +14,7 @@ typedef struct {
 /* Assigns rows to sliding calendar windows, with the same outputs as mr_days_run(). Stops at the first row for which
  * `days` does not cover all windows. */
 size_t mr_overlaps_run(const mr_days *days, const mr_overlaps *overlaps, const uint64_t *times,
-                       const uint64_t *watermarks, size_t rows, mr_windows_at *cursor, uint32_t *selection,
+                       const uint64_t *watermarks, size_t rows, mr_windows_cursor *cursor, uint32_t *selection,
                        uint64_t *starts, uint64_t *ends);
 
 #endif

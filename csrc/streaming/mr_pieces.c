@@ -122,7 +122,7 @@ static const char *const PANES[] = {"on_time", "late", "early"}; /* indexed by m
 static mr_status put_panes(mr_session_writer *writer)
 {
     const mr_session *session = &writer->session;
-    const mr_shown *superseded = writer->sessions.shown;
+    const mr_emitted_window *superseded = writer->sessions.shown;
     const mr_states *states = writer->shown;
     uint64_t *row = writer->sessions.folder->row;
     const char *pane = PANES[session->kind];
@@ -135,7 +135,7 @@ static mr_status put_panes(mr_session_writer *writer)
     uint8_t *out = writer->text;
     *out++ = '[';
     for (size_t next = session->shown; next; next = superseded[next - 1].next) {
-        mr_shown window = superseded[next - 1];
+        mr_emitted_window window = superseded[next - 1];
         if (window.start == session->start && window.end == session->end)
             continue;
         if (out[-1] != '[')
@@ -242,7 +242,7 @@ static mr_status put_record(mr_session_writer *writer, mr_radix *radix, size_t k
 static mr_status add_superseded_window(mr_session_writer *writer, mr_radix *radix)
 {
     static const uint8_t once[] = {0, 1};
-    mr_shown window = writer->sessions.shown[writer->next_shown - 1];
+    mr_emitted_window window = writer->sessions.shown[writer->next_shown - 1];
     size_t need = writer->out_key + WINDOW_SIZE_MAX;
     writer->want_out = need > writer->out_room ? 2 * need : 0;
     if (writer->want_out)
@@ -335,7 +335,7 @@ static mr_status add_series_record(mr_session_writer *writer, const uint8_t *key
         cursor = mr_ordered_get(cursor, end, MR_TYPE_INT, 0, &null, &numbers[i], &text, &escapes);
     if (cursor != end)
         return MR_CORRUPT;
-    return mr_sessions_add_shown(&writer->sessions, (int64_t)numbers[1], (int64_t)numbers[2]);
+    return mr_sessions_add_superseded(&writer->sessions, (int64_t)numbers[1], (int64_t)numbers[2]);
 }
 
 /* Adds a record that holds a partial session or one of its values. After MR_NEED_FLUSH, flush the pending sessions and

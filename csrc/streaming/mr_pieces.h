@@ -73,7 +73,7 @@ typedef struct {
     uint64_t hash;                    /* hash of the session key, which selects the partition */
     const uint8_t *value, *value_end; /* the session's next values to write */
     int has_values;                   /* the session may have more values */
-    size_t next_shown;                /* the next superseded window to write, encoded like mr_shown.next */
+    size_t next_shown;                /* the next superseded window to write, encoded like mr_emitted_window.next */
     size_t piece_size;                /* size of the last piece's key, which prefixes the keys of its values */
     uint64_t records;                 /* number of sessions emitted so far */
 } mr_session_writer;

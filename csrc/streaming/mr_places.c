@@ -9,16 +9,16 @@ static int64_t floor_mod(int64_t a, int64_t b)
     return rest < 0 ? rest + b : rest;
 }
 
-void mr_places_run(const mr_windows *windows, int64_t pane_size, const uint64_t *times, const uint64_t *watermarks,
-                   size_t rows, uint32_t *selection, mr_places *panes)
+void mr_places_group_by_pane(const mr_windows *windows, int64_t pane_size, const uint64_t *times,
+                             const uint64_t *watermarks, size_t rows, uint32_t *selection, mr_places *panes)
 {
-    int64_t greatest = (int64_t)times[0], late_watermark[MR_PLACES + 1];
+    int64_t greatest = (int64_t)times[0], late_watermark[MR_BATCH_PANES_MAX + 1];
     uint8_t pane_of_row[MR_BATCH];
     /* Find the newest pane, and for each pane the watermark that makes its rows late. */
     for (size_t i = 1; i < rows; i++)
         greatest = (int64_t)times[i] > greatest ? (int64_t)times[i] : greatest;
     panes->last = greatest - floor_mod(greatest - windows->offset, pane_size);
-    for (size_t p = 0; p <= MR_PLACES; p++) {
+    for (size_t p = 0; p <= MR_BATCH_PANES_MAX; p++) {
         /* a row is on time if its watermark is before the end of its first window */
         int64_t start = panes->last - (int64_t)p * pane_size;
         late_watermark[p] =
@@ -32,9 +32,9 @@ void mr_places_run(const mr_windows *windows, int64_t pane_size, const uint64_t 
         int64_t distance = end - (int64_t)times[i];
         size_t p = distance >= pane_size;
         if (__builtin_expect(distance >= 2 * pane_size, 0)) /* a division costs more than the rest of the loop */
-            p = distance / pane_size < MR_PLACES ? (size_t)(distance / pane_size) : MR_PLACES;
+            p = distance / pane_size < MR_BATCH_PANES_MAX ? (size_t)(distance / pane_size) : MR_BATCH_PANES_MAX;
         if (__builtin_expect((int64_t)watermarks[i] >= late_watermark[p], 0))
-            p = MR_PLACES;
+            p = MR_BATCH_PANES_MAX;
         pane_of_row[i] = (uint8_t)p;
         if (p < 2)
             count[1] += (uint32_t)p;
@@ -50,14 +50,15 @@ void mr_places_run(const mr_windows *windows, int64_t pane_size, const uint64_t 
         return;
     }
     /* Counting sort of the row indices by pane. */
-    size_t next[MR_PLACES + 1];
-    for (size_t p = 0, offset = 0; p <= MR_PLACES; offset += panes->rows[p++])
+    size_t next[MR_BATCH_PANES_MAX + 1];
+    for (size_t p = 0, offset = 0; p <= MR_BATCH_PANES_MAX; offset += panes->rows[p++])
         next[p] = offset;
     for (size_t i = 0; i < rows; i++)
         selection[next[pane_of_row[i]]++] = (uint32_t)i;
 }
 
-int mr_places_near(const mr_near *panes, mr_clock *clock, const mr_column *time, size_t rows, int64_t *border)
+int mr_places_try_pane_pair(const mr_pane_pair *panes, mr_clock *clock, const mr_column *time, size_t rows,
+                            int64_t *border)
 {
     const int64_t *values = (const int64_t *)time->numbers;
     int64_t low[2] = {INT64_MAX, INT64_MAX}, high[2] = {INT64_MIN, INT64_MIN}, unit = clock->multiply;

@@ -9,26 +9,26 @@
 
 #include "streaming/mr_windows.h"
 
-#define MR_PLACES 8 /* maximum number of panes into which a batch is split */
+#define MR_BATCH_PANES_MAX 8 /* maximum number of panes into which a batch is split */
 
 typedef struct {
     int64_t last; /* start of the newest pane that has rows */
     /* Row count per pane, newest first. The final entry counts the rows that are in older panes or late for a window.
      */
-    size_t rows[MR_PLACES + 1];
+    size_t rows[MR_BATCH_PANES_MAX + 1];
 } mr_places;
 
 /* Groups the rows of a non-empty batch by pane. Writes their indices to `selection`, newest pane first and unassigned
  * rows last, ascending within each group. Stores the group sizes in `panes`. */
-void mr_places_run(const mr_windows *windows, int64_t pane_size, const uint64_t *times, const uint64_t *watermarks,
-                   size_t rows, uint32_t *selection, mr_places *panes);
+void mr_places_group_by_pane(const mr_windows *windows, int64_t pane_size, const uint64_t *times,
+                             const uint64_t *watermarks, size_t rows, uint32_t *selection, mr_places *panes);
 
 /* Two adjacent panes. In most batches, all rows fall into two such panes and are on time. */
 typedef struct {
     int64_t begin, border, end; /* start of the older pane, start of the newer pane, end of the newer pane */
     /* For the older and the newer pane: the lowest watermark at which its rows are late for one of their windows. */
     int64_t late[2];
-} mr_near;
+} mr_pane_pair;
 
 /* A border that puts all rows in the newer pane. */
 #define MR_PLACES_ALL INT64_MIN
@@ -39,7 +39,8 @@ typedef struct {
  * older pane; MR_PLACES_ALL means that there are none. Otherwise returns 0 and changes nothing. The check is
  * conservative: it may reject a batch that qualifies.
  */
-int mr_places_near(const mr_near *panes, mr_clock *clock, const mr_column *time, size_t rows, int64_t *border);
+int mr_places_try_pane_pair(const mr_pane_pair *panes, mr_clock *clock, const mr_column *time, size_t rows,
+                            int64_t *border);
 
 /* Writes the indices of the rows with a time before `border` to `selection`, followed by the indices of all other rows.
  * Returns the number of rows before the border. */

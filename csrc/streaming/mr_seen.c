@@ -68,8 +68,8 @@ static int is_within_retention(const mr_seen *seen, int64_t time, int64_t waterm
     return time != MR_TIME_NONE && time + seen->within > watermark;
 }
 
-size_t mr_seen_take(mr_seen *seen, mr_seen_id *ids, size_t rows, uint32_t *selection, uint64_t *times,
-                    uint64_t *watermarks, size_t *changed, uint64_t *late)
+size_t mr_seen_deduplicate(mr_seen *seen, mr_seen_id *ids, size_t rows, uint32_t *selection, uint64_t *times,
+                           uint64_t *watermarks, size_t *changed, uint64_t *late)
 {
     size_t count = 0;
     *changed = 0;
@@ -102,7 +102,7 @@ void mr_seen_put(mr_seen *seen, const mr_seen_id *ids, size_t count)
             upsert(seen, ids[i].hash, ids[i].time);
 }
 
-int64_t mr_seen_know(const mr_seen *seen, const mr_bloom *filter)
+int64_t mr_seen_fill_bloom(const mr_seen *seen, const mr_bloom *filter)
 {
     int64_t greatest = MR_TIME_NONE;
     for (uint64_t index = 0; index >> seen->bits == 0; index++) {
@@ -142,7 +142,7 @@ static void remove_slot(mr_seen *seen, uint64_t hole)
     seen->used--;
 }
 
-void mr_seen_forget(mr_seen *seen, int64_t watermark, uint64_t slots)
+void mr_seen_expire(mr_seen *seen, int64_t watermark, uint64_t slots)
 {
     uint64_t mask = ((uint64_t)1 << seen->bits) - 1;
     for (; slots; slots--, seen->swept = (seen->swept + 1) & mask) {

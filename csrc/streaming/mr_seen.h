@@ -28,7 +28,7 @@ typedef struct {
     mr_seen_id *slots; /* 2^bits slots, zeroed by the caller; at least a quarter must stay empty */
     unsigned bits;     /* 1 to 40 */
     uint64_t used;
-    uint64_t swept; /* the slot at which mr_seen_forget() resumes */
+    uint64_t swept; /* the slot at which mr_seen_expire() resumes */
     int64_t within; /* retention of an id, in microseconds */
 } mr_seen;
 
@@ -42,14 +42,14 @@ void mr_seen_hash(const mr_column *columns, const uint32_t *by, size_t count, mr
  * ids: the rows' ids. Ids that are new or have a later time than before move to the front; *changed is their count.
  * late: incremented for each row that is older than the retention, and so cannot be checked.
  */
-size_t mr_seen_take(mr_seen *seen, mr_seen_id *ids, size_t rows, uint32_t *selection, uint64_t *times,
-                    uint64_t *watermarks, size_t *changed, uint64_t *late);
+size_t mr_seen_deduplicate(mr_seen *seen, mr_seen_id *ids, size_t rows, uint32_t *selection, uint64_t *times,
+                           uint64_t *watermarks, size_t *changed, uint64_t *late);
 
 /* Inserts ids. An id that is already present keeps the later of the two times. */
 void mr_seen_put(mr_seen *seen, const mr_seen_id *ids, size_t count);
 
 /* Adds all ids of the table to a Bloom filter. Returns their latest time, or MR_TIME_NONE if the table is empty. */
-int64_t mr_seen_know(const mr_seen *seen, const mr_bloom *filter);
+int64_t mr_seen_fill_bloom(const mr_seen *seen, const mr_bloom *filter);
 
 /* Copies the entries for a batch's ids from the table `older` to `seen`, unless `seen` already has them.
  *
@@ -58,6 +58,6 @@ int64_t mr_seen_know(const mr_seen *seen, const mr_bloom *filter);
 void mr_seen_fetch(mr_seen *seen, const mr_seen *older, const mr_bloom *filter, const mr_seen_id *ids, size_t rows);
 
 /* Sweeps the next `slots` slots, and removes the ids that have expired at `watermark`. */
-void mr_seen_forget(mr_seen *seen, int64_t watermark, uint64_t slots);
+void mr_seen_expire(mr_seen *seen, int64_t watermark, uint64_t slots);
 
 #endif

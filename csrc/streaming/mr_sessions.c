@@ -169,7 +169,7 @@ mr_status mr_sessions_add(mr_sessions *sessions, const mr_piece *piece, int64_t 
 {
     int is_empty = !sessions->count && !sessions->open_used;
     int64_t end = piece->last + sessions->gap;
-    mr_sessions_forget_wants(sessions);
+    mr_sessions_clear_requests(sessions);
     if (sessions->taking || (!is_empty && from > sessions->reach))
         return MR_NEED_FLUSH;
     if (is_empty)
@@ -231,7 +231,7 @@ mr_status mr_sessions_add_value(mr_sessions *sessions, const uint8_t *key, size_
     return MR_OK;
 }
 
-mr_status mr_sessions_add_shown(mr_sessions *sessions, int64_t start, int64_t end)
+mr_status mr_sessions_add_superseded(mr_sessions *sessions, int64_t start, int64_t end)
 {
     if (sessions->is_held || !sessions->open_used)
         return MR_CORRUPT;
@@ -241,7 +241,7 @@ mr_status mr_sessions_add_shown(mr_sessions *sessions, int64_t start, int64_t en
     size_t *next = &sessions->open_shown;
     while (*next) /* append, which keeps the windows sorted by start */
         next = &sessions->shown[*next - 1].next;
-    sessions->shown[sessions->shown_used++] = (mr_shown){start, end, 0};
+    sessions->shown[sessions->shown_used++] = (mr_emitted_window){start, end, 0};
     *next = sessions->shown_used;
     return MR_OK;
 }

@@ -55,7 +55,7 @@ typedef struct {
     int changed; /* it has rows that no emitted result includes */
     int64_t cutoff, turn;
     size_t first, last; /* head and tail of the linked list of its states and values, as offsets in `bytes` */
-    size_t shown;       /* head of the list of windows that it supersedes, encoded like mr_shown.next */
+    size_t shown;       /* head of the list of windows that it supersedes, encoded like mr_emitted_window.next */
     mr_session_kind kind;
 } mr_session;
 
@@ -63,7 +63,7 @@ typedef struct {
 typedef struct {
     int64_t start, end;
     size_t next; /* 1 + the index of the session's next window, or 0 at the end of the list */
-} mr_shown;
+} mr_emitted_window;
 
 /* Builds sessions for one key at a time. The caller zeroes the struct, sets the first group of fields, and owns all
  * memory. */
@@ -80,7 +80,7 @@ typedef struct {
     uint8_t *bytes;   /* states and values of the entries in `held` */
     uint8_t *open;    /* states of the newest session, to which on-time pieces are added */
     uint8_t *values;  /* values of the newest session */
-    mr_shown *shown;  /* windows of emitted rows */
+    mr_emitted_window *shown; /* windows of emitted rows */
     size_t held_room, bytes_room, open_room, values_room, shown_room;
     /* After MR_NEED_ROOM: the required capacity of each buffer, or 0. */
     size_t want_held, want_bytes, want_open, want_values, want_shown;
@@ -117,7 +117,7 @@ mr_status mr_sessions_add_value(mr_sessions *sessions, const uint8_t *key, size_
                                 size_t value_size);
 
 /* Records that the last piece added, a retained session, supersedes the emitted window from `start` to `end`. */
-mr_status mr_sessions_add_shown(mr_sessions *sessions, int64_t start, int64_t end);
+mr_status mr_sessions_add_superseded(mr_sessions *sessions, int64_t start, int64_t end);
 
 /* Fetches the next session to emit or retain, and sets *found to whether there was one.
  *

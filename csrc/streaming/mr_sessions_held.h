@@ -25,7 +25,7 @@ static inline mr_link mr_link_at(const mr_sessions *sessions, size_t offset)
 }
 
 /* Clears the buffer capacities requested with the last MR_NEED_ROOM. */
-static inline void mr_sessions_forget_wants(mr_sessions *sessions)
+static inline void mr_sessions_clear_requests(mr_sessions *sessions)
 {
     sessions->want_held = sessions->want_bytes = sessions->want_open = sessions->want_values = sessions->want_shown = 0;
 }

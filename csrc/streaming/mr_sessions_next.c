@@ -159,7 +159,7 @@ static void record_emitted_window(mr_sessions *sessions)
         return;
     if (!session->shown)
         session->shown = ++sessions->shown_used;
-    sessions->shown[session->shown - 1] = (mr_shown){session->start, session->end, 0};
+    sessions->shown[session->shown - 1] = (mr_emitted_window){session->start, session->end, 0};
 }
 
 /* Marks the buffered session at `index` as emitted in the pane `kind`, and returns it. */
@@ -234,7 +234,7 @@ static mr_session *next_to_flush(mr_sessions *sessions)
 mr_status mr_sessions_next(mr_sessions *sessions, mr_session *session, int *found)
 {
     *found = 0;
-    mr_sessions_forget_wants(sessions);
+    mr_sessions_clear_requests(sessions);
     if (!sessions->taking && !sessions->count && !sessions->open_used)
         return MR_OK;
     if (!sessions->taking && try_single_session(sessions, session)) {

@@ -124,7 +124,7 @@ static int64_t closed_until(const mr_windows *windows, int64_t time, int64_t wat
 /* Assigns rows to windows when each row has at most one result, so one call handles the whole batch. Returns the number
  * of results. Most rows are in the same windows as the previous row, and need no division. */
 static inline size_t run_one_per_row(const mr_windows windows, int together, const uint64_t *times,
-                                     const uint64_t *watermarks, size_t rows, mr_windows_at *cursor,
+                                     const uint64_t *watermarks, size_t rows, mr_windows_cursor *cursor,
                                      uint32_t *selection, uint64_t *starts, uint64_t *ends)
 {
     size_t count = 0;
@@ -150,7 +150,7 @@ static inline size_t run_one_per_row(const mr_windows windows, int together, con
 }
 
 size_t mr_windows_run(const mr_windows *windows, const uint64_t *times, const uint64_t *watermarks, size_t rows,
-                      mr_windows_at *cursor, uint32_t *selection, uint64_t *starts, uint64_t *ends)
+                      mr_windows_cursor *cursor, uint32_t *selection, uint64_t *starts, uint64_t *ends)
 {
     if (windows->together)
         return run_one_per_row(*windows, 1, times, watermarks, rows, cursor, selection, starts, ends);
@@ -210,7 +210,7 @@ static size_t find_window(const mr_days *days, int64_t time, size_t hint)
 }
 
 size_t mr_days_run(const mr_days *days, const uint64_t *times, const uint64_t *watermarks, size_t rows,
-                   mr_windows_at *cursor, uint32_t *selection, uint64_t *starts, uint64_t *ends)
+                   mr_windows_cursor *cursor, uint32_t *selection, uint64_t *starts, uint64_t *ends)
 {
     size_t count = 0, day = 0;
     for (; cursor->row < rows; cursor->row++) {
@@ -231,7 +231,7 @@ size_t mr_days_run(const mr_days *days, const uint64_t *times, const uint64_t *w
 }
 
 size_t mr_overlaps_run(const mr_days *days, const mr_overlaps *overlaps, const uint64_t *times,
-                       const uint64_t *watermarks, size_t rows, mr_windows_at *cursor, uint32_t *selection,
+                       const uint64_t *watermarks, size_t rows, mr_windows_cursor *cursor, uint32_t *selection,
                        uint64_t *starts, uint64_t *ends)
 {
     size_t count = 0, day = 0, span = overlaps->span, stride = overlaps->stride;

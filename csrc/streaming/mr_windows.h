@@ -70,12 +70,12 @@ typedef struct {
     int64_t end, last; /* ends of that row's next window and last window */
     int inside;        /* whether `end` and `last` are set */
     size_t late;       /* number of rows so far that were late for all of their windows */
-} mr_windows_at;
+} mr_windows_cursor;
 
 /* Assigns rows to windows. Writes up to MR_BATCH results, each a row index with a window's start and end. Returns their
  * count, or 0 at the end of the batch. */
 size_t mr_windows_run(const mr_windows *windows, const uint64_t *times, const uint64_t *watermarks, size_t rows,
-                      mr_windows_at *cursor, uint32_t *selection, uint64_t *starts, uint64_t *ends);
+                      mr_windows_cursor *cursor, uint32_t *selection, uint64_t *starts, uint64_t *ends);
 
 /* Non-overlapping windows of varying size, such as calendar days. */
 typedef struct {
@@ -88,6 +88,6 @@ typedef struct {
  * `days`, and leaves its index in cursor->row: add the window, then call again. At the end of the batch, cursor->row
  * equals `rows`. */
 size_t mr_days_run(const mr_days *days, const uint64_t *times, const uint64_t *watermarks, size_t rows,
-                   mr_windows_at *cursor, uint32_t *selection, uint64_t *starts, uint64_t *ends);
+                   mr_windows_cursor *cursor, uint32_t *selection, uint64_t *starts, uint64_t *ends);
 
 #endif

@@ -8,13 +8,13 @@
 #define MR_EACH_BYTE UINT64_C(0x0101010101010101)
 
 /* Returns whether a byte is a UTF-8 continuation byte. */
-static inline int mr_continues(uint8_t byte)
+static inline int mr_is_continuation_byte(uint8_t byte)
 {
     return (byte & 0xC0) == 0x80;
 }
 
 /* Loads eight bytes, and returns a word with 1 in each byte that starts a character. The first byte is the lowest. */
-static inline uint64_t mr_characters_begun(const uint8_t *bytes)
+static inline uint64_t mr_character_start_flags(const uint8_t *bytes)
 {
     uint64_t word = mr_bytes_load(bytes, 8);
 #if __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__
@@ -30,13 +30,14 @@ static inline size_t mr_characters_count(mr_string text)
     size_t count = 0, pos = 0;
     if (text.size < 8) {
         for (; pos < text.size; pos++)
-            count += !mr_continues(text.at[pos]);
+            count += !mr_is_continuation_byte(text.at[pos]);
         return count;
     }
     for (; pos + 8 < text.size; pos += 8)
-        count += mr_characters_begun(text.at + pos) * MR_EACH_BYTE >> 56;
+        count += mr_character_start_flags(text.at + pos) * MR_EACH_BYTE >> 56;
     /* The last word may overlap the previous one: shift out the bytes already counted. */
-    return count + ((mr_characters_begun(text.at + text.size - 8) >> 8 * (pos + 8 - text.size)) * MR_EACH_BYTE >> 56);
+    return count +
+           ((mr_character_start_flags(text.at + text.size - 8) >> 8 * (pos + 8 - text.size)) * MR_EACH_BYTE >> 56);
 }
 
 /* Finds the first byte of character *number, counted from 0 at the start of the text or, with `from_end`, at its end.
@@ -47,7 +48,7 @@ static inline __attribute__((always_inline)) size_t mr_characters_find(mr_string
     size_t pos = 0;
     for (; text.size >= 8 && pos < text.size; pos += 8) {
         size_t start = pos + 8 < text.size ? pos : text.size - 8; /* the last word overlaps the one before */
-        uint64_t start_flags = mr_characters_begun(text.at + (from_end ? text.size - 8 - start : start));
+        uint64_t start_flags = mr_character_start_flags(text.at + (from_end ? text.size - 8 - start : start));
         uint64_t prefix_sums =
             ((from_end ? __builtin_bswap64(start_flags) : start_flags) >> 8 * (pos - start)) * MR_EACH_BYTE;
         /* Adding 0x7F - *number sets the top bit of each prefix sum that exceeds *number. */
@@ -57,7 +58,7 @@ static inline __attribute__((always_inline)) size_t mr_characters_find(mr_string
         *number -= prefix_sums >> 56;
     }
     for (; pos < text.size; pos++) {
-        int begins = !mr_continues(text.at[from_end ? text.size - 1 - pos : pos]);
+        int begins = !mr_is_continuation_byte(text.at[from_end ? text.size - 1 - pos : pos]);
         if (begins && !*number)
             return pos;
         *number -= (uint64_t)begins;

@@ -190,7 +190,7 @@ static mr_status format_last(mr_postings_text *text, sink *sink)
 mr_status mr_postings_format(mr_postings_text *text, const uint8_t *block, size_t len, uint8_t *out, size_t capacity,
                              size_t *written)
 {
-    sink sink = {out, out + capacity, MR_POSTINGS_A_CALL};
+    sink sink = {out, out + capacity, MR_POSTINGS_PER_CALL};
     mr_status status = put_pending(text, &sink);
     while (!status && (text->value_end || text->at < len)) {
         if (!text->value_end)

@@ -31,10 +31,10 @@
 #include "shuffle/mr_record.h"
 #include "base/mr_status.h"
 
-#define MR_POSTINGS_ONE_MAX 15        /* maximum size of a group with one posting */
-#define MR_POSTINGS_HEAD 5            /* bytes of the largest number of documents, 2^32 */
-#define MR_POSTINGS_SPARE 32          /* bytes that must be readable after the last path */
-#define MR_POSTINGS_A_CALL (1u << 20) /* maximum postings that one call formats: about 10 ms */
+#define MR_POSTINGS_ONE_MAX 15          /* maximum size of a group with one posting */
+#define MR_POSTINGS_HEAD 5              /* bytes of the largest number of documents, 2^32 */
+#define MR_POSTINGS_SPARE 32            /* bytes that must be readable after the last path */
+#define MR_POSTINGS_PER_CALL (1u << 20) /* maximum postings that one call formats: about 10 ms */
 
 /* The reason why a posting list is MR_CORRUPT. */
 typedef enum {
@@ -148,7 +148,7 @@ typedef struct {
  * *written).
  *
  * - MR_OK: the whole block is written. The caller may pass the next block.
- * - MR_NEED_FLUSH: `out` is full, or the call has read MR_POSTINGS_A_CALL postings. Call again with the same block at
+ * - MR_NEED_FLUSH: `out` is full, or the call has read MR_POSTINGS_PER_CALL postings. Call again with the same block at
  *   the same address. *written may be 0 if all those postings were for one document.
  * - MR_CORRUPT: cursor.fault has the reason, `at` the offset in the block, and key_at and key_len the record's key.
  * - MR_OVERFLOW: a count exceeds int64.

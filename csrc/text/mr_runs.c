@@ -112,7 +112,7 @@ static __attribute__((noinline)) uint32_t entry_of_sigma(const mr_runs_rule *rul
     unsigned size;
     for (size_t end = offset; end && before & MR_RUNS_CASE_IGNORABLE; end -= size) {
         size_t start = end - 1;
-        while (start && end - start < 4 && mr_continues(text.at[start]))
+        while (start && end - start < 4 && mr_is_continuation_byte(text.at[start]))
             start--;
         const uint32_t point = decode(text.at + start, end - start, &size);
         before = entry_of(rule, start + size == end ? point : ESCAPED_BYTES);

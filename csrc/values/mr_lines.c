@@ -9,7 +9,8 @@
 
 #define REPEAT_BYTE(byte) (0x0101010101010101ull * (byte)) /* a word with `byte` in all eight positions */
 #define VALUE_MAX (MR_FLOAT64_CHARS > MR_VALUE_CHARS ? MR_FLOAT64_CHARS : MR_VALUE_CHARS)
-#define SLOTS 512    /* fields that are formatted at a time, in slots of MR_CELL bytes; they fit in the L1 cache */
+/* Fields that are formatted at a time, in slots of MR_FIELD_SLOT bytes; they fit in the L1 cache. */
+#define SLOTS 512
 #define LONG_TEXT 64 /* from this many bytes on, memchr() is the faster way to find the next quote */
 #define NO_SLOT 255  /* in place of a slot's size: the field must be written directly to the output */
 
@@ -237,19 +238,19 @@ static void fill_csv_strings(const mr_string *strings, size_t n, const mr_lines_
 {
     const uint8_t delimiter = style->delimiter, quote = style->quote;
     uint8_t has_special = 0;
-    memset(slots, 0, n * MR_CELL);
+    memset(slots, 0, n * MR_FIELD_SLOT);
     for (size_t i = 0; i < n; i++) {
         const mr_string text = strings[i];
-        sizes[i] = text.size - 1 < MR_CELL - 1 ? (uint8_t)text.size : NO_SLOT;
+        sizes[i] = text.size - 1 < MR_FIELD_SLOT - 1 ? (uint8_t)text.size : NO_SLOT;
         if (sizes[i] != NO_SLOT)
-            mr_bytes_copy(slots + i * MR_CELL, text.at, text.size);
+            mr_bytes_copy(slots + i * MR_FIELD_SLOT, text.at, text.size);
     }
     /* Scan all slots in one vectorizable loop, and check single strings only if it finds a special byte. */
-    for (size_t pos = 0; pos < n * MR_CELL; pos++)
+    for (size_t pos = 0; pos < n * MR_FIELD_SLOT; pos++)
         has_special |=
             (uint8_t)-((slots[pos] == delimiter) | (slots[pos] == quote) | (slots[pos] == '\n') | (slots[pos] == '\r'));
     for (size_t i = 0; has_special && i < n; i++)
-        if (sizes[i] != NO_SLOT && copy_and_check_quoting(slots + i * MR_CELL, strings[i], style))
+        if (sizes[i] != NO_SLOT && copy_and_check_quoting(slots + i * MR_FIELD_SLOT, strings[i], style))
             sizes[i] = NO_SLOT;
 }
 
@@ -258,14 +259,14 @@ static void fill_csv_strings(const mr_string *strings, size_t n, const mr_lines_
 static void fill_values(const mr_column *column, size_t first, size_t n, int is_json, uint8_t *slots, uint8_t *sizes)
 {
     const uint64_t *numbers = column->numbers + first;
-    for (size_t i = 0; i < n; i++, slots += MR_CELL) {
+    for (size_t i = 0; i < n; i++, slots += MR_FIELD_SLOT) {
         if (i && numbers[i] == numbers[i - 1]) {
-            memcpy(slots, slots - MR_CELL, MR_CELL);
+            memcpy(slots, slots - MR_FIELD_SLOT, MR_FIELD_SLOT);
             sizes[i] = sizes[i - 1];
             continue;
         }
         const size_t size = (size_t)(mr_lines_put_value(slots, column->type, (int64_t)numbers[i], is_json) - slots);
-        sizes[i] = size < MR_CELL ? (uint8_t)size : NO_SLOT;
+        sizes[i] = size < MR_FIELD_SLOT ? (uint8_t)size : NO_SLOT;
     }
 }
 
@@ -296,7 +297,7 @@ static void fill_slots(const mr_lines_style *style, const mr_column *column, siz
 typedef struct {
     size_t first, rows;
     uint32_t filled;
-    uint8_t sizes[SLOTS], slots[(SLOTS + 1) * MR_CELL];
+    uint8_t sizes[SLOTS], slots[(SLOTS + 1) * MR_FIELD_SLOT];
 } grid;
 
 /* Assembles lines from preformatted fields until the output is full, and advances *out. Returns the number of rows
@@ -317,9 +318,10 @@ static inline __attribute__((always_inline)) size_t put_rows(const mr_lines_styl
                 dest += style->before[c].size;
             }
             if (__builtin_expect(size != NO_SLOT, 1)) {
-                memcpy(dest, fields->slots + slot * MR_CELL, MR_CELL / 2);
-                if (size > MR_CELL / 2)
-                    memcpy(dest + MR_CELL / 2, fields->slots + slot * MR_CELL + MR_CELL / 2, MR_CELL / 2);
+                memcpy(dest, fields->slots + slot * MR_FIELD_SLOT, MR_FIELD_SLOT / 2);
+                if (size > MR_FIELD_SLOT / 2)
+                    memcpy(dest + MR_FIELD_SLOT / 2, fields->slots + slot * MR_FIELD_SLOT + MR_FIELD_SLOT / 2,
+                           MR_FIELD_SLOT / 2);
                 dest += size;
             } else if (row_overhead + text_size_max(style, &columns[c], 1, fields->first + i) <= (size_t)(end - dest)) {
                 dest = put_field(dest, style, &columns[c], fields->first + i);
@@ -354,7 +356,8 @@ mr_status mr_lines_write(const mr_lines_style *style, const mr_column *columns, 
         fields.first = *next;
         fields.rows = rows - *next < rows_per_grid ? rows - *next : rows_per_grid;
         for (size_t c = 0, slot = 0; c < fields.filled; c++, slot += fields.rows)
-            fill_slots(style, &columns[c], *next, fields.rows, fields.slots + slot * MR_CELL, fields.sizes + slot);
+            fill_slots(style, &columns[c], *next, fields.rows, fields.slots + slot * MR_FIELD_SLOT,
+                       fields.sizes + slot);
         const size_t rows_done = style->form == MR_LINES_JSON
                                      ? put_rows(style, 1, columns, count, &fields, row_overhead, &dest, out + capacity)
                                      : put_rows(style, 0, columns, count, &fields, row_overhead, &dest, out + capacity);

@@ -298,12 +298,12 @@ void mr_int64_format_all(const uint64_t *numbers, size_t count, uint8_t *slots, 
         for (size_t i = 0; i < n; i++)
             all_bits |= numbers[i], low[i] = (uint32_t)numbers[i];
         if (all_bits >> 26) { /* some may be negative, or have more than eight digits */
-            for (size_t i = 0; i < n; i++, slots += MR_CELL)
+            for (size_t i = 0; i < n; i++, slots += MR_FIELD_SLOT)
                 sizes[i] = (uint8_t)mr_int64_format((int64_t)numbers[i], slots);
             continue;
         }
         split_digits_group(low, digits);
-        for (size_t i = 0; i < n; i++, slots += MR_CELL)
+        for (size_t i = 0; i < n; i++, slots += MR_FIELD_SLOT)
             sizes[i] = (uint8_t)(put_leading_digits(slots, digits[i]) - slots);
     }
 }
@@ -328,7 +328,7 @@ void mr_float64_format_all(const uint64_t *bits, size_t count, uint8_t *slots, u
         }
         for (size_t part = 0; any_short && part < 2; part++)
             split_digits_group(parts[part], digits[part]);
-        for (size_t i = 0; i < n; i++, slots += MR_CELL) {
+        for (size_t i = 0; i < n; i++, slots += MR_FIELD_SLOT) {
             const size_t negative = bits[i] >> 63;
             *slots = '-';
             sizes[i] = (uint8_t)(is_short[i] ? negative + put_with_point(slots + negative, digits[0][i], digits[1][i])

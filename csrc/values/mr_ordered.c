@@ -50,7 +50,7 @@ const uint8_t *mr_ordered_get(const uint8_t *key, const uint8_t *end, mr_type ty
     if (type != MR_TYPE_FLOAT && !mr_type_is_text(type))
         return decode_int(key, end, number);
     if (mr_type_is_text(type))
-        return *key == mr_ordered_first(type) ? decode_string(key + 1, end, last, text, escapes) : 0;
+        return *key == mr_ordered_string_tag(type) ? decode_string(key + 1, end, last, text, escapes) : 0;
     if (*key != MR_ORDERED_FLOAT || end - key < 9)
         return 0;
     *number = mr_float_of_ordered(mr_load64_be(key + 1));

@@ -96,7 +96,7 @@ static inline uint8_t *mr_ordered_put_float(uint8_t *out, uint64_t bits)
 }
 
 /* Returns the tag byte that starts a string or binary value in a normalized key. */
-static inline uint8_t mr_ordered_first(mr_type type)
+static inline uint8_t mr_ordered_string_tag(mr_type type)
 {
     return type == MR_TYPE_BINARY ? MR_ORDERED_BINARY : MR_ORDERED_STRING;
 }
@@ -105,7 +105,7 @@ static inline uint8_t mr_ordered_first(mr_type type)
  * each 00 is escaped as 00 FF, and a terminating 00 is added. */
 static inline uint8_t *mr_ordered_put_string(uint8_t *out, mr_string text, int last)
 {
-    if (last || mr_bytes_are_plain(text.at, text.size)) {
+    if (last || mr_bytes_are_short_ascii(text.at, text.size)) {
         mr_bytes_copy(out, text.at, text.size);
         out += text.size;
         if (!last)
@@ -133,7 +133,7 @@ static inline uint8_t *mr_ordered_put(const mr_column *column, size_t row, int l
         return out + 1;
     }
     if (mr_type_is_text(column->type)) {
-        *out = mr_ordered_first(column->type);
+        *out = mr_ordered_string_tag(column->type);
         return mr_ordered_put_string(out + 1, column->strings[row], last);
     }
     return column->type == MR_TYPE_FLOAT ? mr_ordered_put_float(out, column->numbers[row])

@@ -57,7 +57,7 @@ static inline int read_date(const uint8_t *text, int64_t *days)
 
 mr_status mr_date_parse(const uint8_t *text, size_t len, int64_t *days)
 {
-    return len == 10 && read_date(text, days) ? MR_OK : mr_time_parse_spelled(text, len, 0, MR_TIME_DATE, days);
+    return len == 10 && read_date(text, days) ? MR_OK : mr_time_parse_common(text, len, 0, MR_TIME_DATE, days);
 }
 
 /* Parses an optional time zone suffix, and sets *minutes to its offset east of UTC. Returns 0 if it is invalid. */
@@ -109,7 +109,7 @@ static inline mr_status read_iso_timestamp(const uint8_t *text, size_t len, int6
 mr_status mr_timestamp_parse(const uint8_t *text, size_t len, int64_t *us)
 {
     return read_iso_timestamp(text, len, us) == MR_OK ? MR_OK
-                                                      : mr_time_parse_spelled(text, len, 0, MR_TIME_TIMESTAMP, us);
+                                                      : mr_time_parse_common(text, len, 0, MR_TIME_TIMESTAMP, us);
 }
 
 /* ---- to text ------------------------------------------------------------------------------- */

@@ -75,7 +75,7 @@ mr_status mr_time_parse(const uint8_t *text, size_t len, const char *format, mr_
 
 /* Parses a time in any of the common formats. `first` is 'D', 'M' or 'Y', the first field of a date of three numbers,
  * or 0 to accept only unambiguous dates. */
-mr_status mr_time_parse_spelled(const uint8_t *text, size_t len, char first, mr_time_kind kind, int64_t *value);
+mr_status mr_time_parse_common(const uint8_t *text, size_t len, char first, mr_time_kind kind, int64_t *value);
 
 /* These write ISO 8601 text, and return its length. A timestamp has six fractional digits unless the fraction is 0. */
 #define MR_TIMESTAMP_CHARS 48

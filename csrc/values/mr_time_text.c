@@ -462,7 +462,7 @@ INLINE mr_status resolve_time(const parts *time, int is_date, int64_t *value)
     return us < MR_DATE_MIN * MR_DAY_US || us >= (MR_DATE_MAX + 1) * MR_DAY_US ? MR_CORRUPT : MR_OK;
 }
 
-mr_status mr_time_parse_spelled(const uint8_t *text, size_t len, char first, mr_time_kind kind, int64_t *value)
+mr_status mr_time_parse_common(const uint8_t *text, size_t len, char first, mr_time_kind kind, int64_t *value)
 {
     mr_string trimmed = mr_trimmed((mr_string){text, len});
     text = trimmed.at;
@@ -722,6 +722,6 @@ mr_status mr_time_parse(const uint8_t *text, size_t len, const char *format, mr_
     if (!len)
         return MR_CORRUPT;
     if (is_field_order(format))
-        return mr_time_parse_spelled(text, len, format[0], kind, value);
+        return mr_time_parse_common(text, len, format[0], kind, value);
     return parse_formatted(text, len, format, kind != MR_TIME_TIMESTAMP, value);
 }

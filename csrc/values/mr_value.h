@@ -8,7 +8,7 @@
 #include "values/mr_time.h"
 
 /* Returns whether a type is stored as an int64 without being an int: a boolean, date, timestamp or decimal. */
-static inline int mr_type_is_counted(mr_type type)
+static inline int mr_type_is_int_backed(mr_type type)
 {
     return type == MR_TYPE_BOOL || (type >= MR_TYPE_DATE && type < MR_TYPE_BINARY);
 }

@@ -7,7 +7,7 @@ import re
 from collections.abc import Container, Iterator
 from typing import NamedTuple, TypeVar
 
-from mrcore.cli.parser import Parser, below
+from mrcore.cli.parser import Parser, subcommand_parsers
 from mrcore.cli.parsing import build_parser
 
 from .python_pages import anchor_of
@@ -38,7 +38,10 @@ def draw_cli_page() -> str:
     parsers = dict(_parsers("mrcore", build_parser()))
     shared_options = _shared({name: _flags(parser) for name, parser in parsers.items()})
     shared_notes = _shared({name: _paragraphs(parser.epilog) for name, parser in parsers.items()})
-    blocks = [HEAD, "\n".join([_contents_line(name, parser) for name, parser in below(parsers["mrcore"]).items()])]
+    blocks = [
+        HEAD,
+        "\n".join([_contents_line(name, parser) for name, parser in subcommand_parsers(parsers["mrcore"]).items()]),
+    ]
     for name, parser in parsers.items():
         blocks += _command(name, parser, shared_options, shared_notes)
     blocks += ["## Shared options", "Every command also has `--help` for its own options, and `--help-all`."]
@@ -63,7 +66,7 @@ def _command(
     if parser.examples:
         yield f"```bash\n{parser.examples.strip()}\n```"
     yield from map(_note, details)
-    if subcommands := below(parser):
+    if subcommands := subcommand_parsers(parser):
         yield "Subcommands: " + ", ".join([f"`{word}`" for word in subcommands]) + "."
     options = list(_options(parser))
     if own := [option for option in options if option not in shared_options]:
@@ -110,7 +113,7 @@ def _flags(parser: argparse.ArgumentParser) -> list[Option]:
 def _parsers(name: str, parser: Parser) -> Iterator[tuple[str, Parser]]:
     yield name, parser
     if name != "mrcore submit":  # its subcommands repeat the top-level ones
-        for word, inner in below(parser).items():
+        for word, inner in subcommand_parsers(parser).items():
             yield from _parsers(f"{name} {word}", inner)
 
 

@@ -27,14 +27,14 @@ _UNITS = {
 
 SPLIT_MIN = 64 * MIB
 SPLIT_MAX = 512 * MIB
-SPLITS_AIM = 8
+TARGET_SPLIT_COUNT = 8
 # A smaller split gives the combiner little to combine, and takes about as long to schedule as to run.
 EQUAL_SPLIT_MIN = 4 * MIB
 # A slot gets a second split only if each is this many times the minimum size, because every additional task emits the
 # same keys again.
 SECOND_WAVE = 8
 TAPER = 3  # splits of the last wave are smaller by this factor, so that all slots finish together
-BYTES_A_REDUCER = 256 * MIB
+BYTES_PER_REDUCER = 256 * MIB
 REDUCERS_MAX = 256
 PARTITIONS_LIMIT = 4096  # the largest value that -R accepts
 
@@ -63,7 +63,7 @@ def parse_size(text: str) -> int:
 
 def split_size(input_bytes: int) -> int:
     """Returns a split size that is independent of the workers: an eighth of the input, clamped to 64-512 MiB."""
-    return min(SPLIT_MAX, max(SPLIT_MIN, -(-input_bytes // SPLITS_AIM)))
+    return min(SPLIT_MAX, max(SPLIT_MIN, -(-input_bytes // TARGET_SPLIT_COUNT)))
 
 
 def split_count(
@@ -95,7 +95,7 @@ def reducers(input_bytes: int) -> int:
 
     It is a power of two, like most core counts, so that the parts divide evenly among the workers.
     """
-    needed = min(REDUCERS_MAX, max(1, -(-input_bytes // BYTES_A_REDUCER)))
+    needed = min(REDUCERS_MAX, max(1, -(-input_bytes // BYTES_PER_REDUCER)))
     return 1 << (needed - 1).bit_length()
 
 

@@ -12,7 +12,7 @@ import functools
 import os
 import re
 
-_OF_EXTRA = r"""(?P<requirement>.+?) *(?:;| and) *extra *== *["'](?P<extra>[\w.-]+)["']"""
+_EXTRA_REQUIREMENT = r"""(?P<requirement>.+?) *(?:;| and) *extra *== *["'](?P<extra>[\w.-]+)["']"""
 """Matches a ``Requires-Dist`` line of an extra. The requirement keeps its other markers, for pip to evaluate."""
 
 
@@ -32,7 +32,7 @@ def install_advice(extra: str) -> str:
     source_directory = _source_folder(distribution.read_text("direct_url.json"))
     if source_directory is not None and _is_checkout(source_directory):
         return in_checkout
-    matches = [re.fullmatch(_OF_EXTRA, line) for line in distribution.requires or ()]
+    matches = [re.fullmatch(_EXTRA_REQUIREMENT, line) for line in distribution.requires or ()]
     requirements = [match["requirement"] for match in matches if match and match["extra"] == extra]
     return f"pip install {shlex.join(requirements)} (mrcore's extra {extra!r})" if requirements else in_checkout
 

@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 
 KINDS_MAX = 100  # per task, so that its result fits in a message; further kinds are counted together
 # The maximum lengths, in characters, of an example value and of any text in a finding.
-VALUE_LETTERS = 80
-TEXT_LETTERS = 600
+VALUE_LENGTH_MAX = 80
+TEXT_LENGTH_MAX = 600
 
 
 class Kind(msgspec.Struct, frozen=True, array_like=True, order=True):
@@ -118,9 +118,9 @@ class Findings:
         return tuple(
             [
                 Finding(
-                    Kind(kind.counter, _cut(kind.what), _cut(kind.advice), kind.is_told),
+                    Kind(kind.counter, _truncate(kind.what), _truncate(kind.advice), kind.is_told),
                     counts[kind],
-                    _cut(examples[kind]),
+                    _truncate(examples[kind]),
                 )
                 for kind in sorted(counts)
             ]
@@ -146,9 +146,9 @@ def report(kind: Kind, count: int = 1, example: str | Callable[[], str] = "", ro
 def example_of(value: object) -> str:
     """Returns the beginning of a value, and the file that is being read: ``'soon' in days.csv``."""
     if isinstance(value, str | bytes):
-        text = repr(value[:VALUE_LETTERS]) + ("..." if len(value) > VALUE_LETTERS else "")
+        text = repr(value[:VALUE_LENGTH_MAX]) + ("..." if len(value) > VALUE_LENGTH_MAX else "")
     else:
-        text = str(value)[:VALUE_LETTERS]
+        text = str(value)[:VALUE_LENGTH_MAX]
     current = _CURRENT.get()
     return f"{text} in {shown(current.file)}" if current is not None and current.file else text
 
@@ -159,6 +159,6 @@ def now_reading(file: bytes | str | None) -> None:
         current.file = file or ""
 
 
-def _cut(text: str) -> str:
+def _truncate(text: str) -> str:
     """Returns ``text`` truncated to the maximum length, with lone surrogates escaped."""
-    return plain_text(text if len(text) <= TEXT_LETTERS else text[:TEXT_LETTERS] + "...")
+    return plain_text(text if len(text) <= TEXT_LENGTH_MAX else text[:TEXT_LENGTH_MAX] + "...")

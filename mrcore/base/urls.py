@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 _URL = r"(?s)((?:[A-Za-z][A-Za-z0-9+.-]*::)*[A-Za-z][A-Za-z0-9+.-]*)://(.*)"  # fsspec chains schemes with ::
-_FOLDED = r"^(s3a?|gs|gcs|az|abfss?|wasbs?|hdfs|hf|https?|file):/(?!/)"  # pathlib collapses // to /
+_COLLAPSED_SCHEME = r"^(s3a?|gs|gcs|az|abfss?|wasbs?|hdfs|hf|https?|file):/(?!/)"  # pathlib collapses // to /
 # The user name of an HTTP URL may be a secret token. A short number in that position was added by mrcore.
 _HTTP_USER = r"(?:(?<=http://)|(?<=https://))(?!\d{1,4}@)[^/@?#\s]+@"
 _PASSWORD = rf"(?:(?<=://)[^/@\s]*:[^/\s]*@|{_HTTP_USER})"
@@ -89,19 +89,19 @@ def has_secret(text: str) -> bool:
     return "://" in text and re.search(rf"(?i){_PASSWORD}|://[^?\s]*\?{_SIGNATURE}", text) is not None
 
 
-def refuse_folded(path: str) -> None:
+def refuse_collapsed_url(path: str) -> None:
     """Raises UsageError for a URL whose ``//`` was collapsed to ``/``, for example by ``os.path.normpath``."""
-    if ":/" in path and (url := re.sub(_FOLDED, r"\1://", path)) != path:
+    if ":/" in path and (url := re.sub(_COLLAPSED_SCHEME, r"\1://", path)) != path:
         remedy = f"write {shown(without_secrets(url))}; for a local directory of that name, put ./ before it"
         raise UsageError(f"a URL needs two slashes after its scheme: {remedy}")
 
 
-def unfolded(path: str | bytes | os.PathLike[str]) -> str | bytes:
+def fspath_or_url(path: str | bytes | os.PathLike[str]) -> str | bytes:
     """Returns ``os.fspath(path)``, restoring the ``//`` that ``pathlib`` collapses in a URL."""
     if isinstance(path, str | bytes):
         return path
     text = os.fspath(path)
-    return re.sub(_FOLDED, r"\1://", text) if isinstance(text, str) and ":/" in text else text
+    return re.sub(_COLLAPSED_SCHEME, r"\1://", text) if isinstance(text, str) and ":/" in text else text
 
 
 def without_secrets(text: str) -> str:
@@ -150,7 +150,7 @@ def refuse_url(path: str | bytes | os.PathLike[str], what: str = "path") -> None
     Args:
         what: the role of the path, for the message, such as the option that names it.
     """
-    if is_url(text := os.fsdecode(unfolded(path))):
+    if is_url(text := os.fsdecode(fspath_or_url(path))):
         scheme = text.partition("://")[0]
         key = split_url(text)[1]
         remedy = f"use the plain path: /{shown(key)}" if scheme.lower() == "file" else "use a local path"

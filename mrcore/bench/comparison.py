@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from mrcore.bench.conclusions import partner_of
+from mrcore.bench.conclusions import matching_mrcore_result
 from mrcore.bench.fingerprint import Fingerprint, Kind, fingerprint_of
 from mrcore.bench.report import Comparison, Report, Result, Run, Setting
 
@@ -32,7 +32,7 @@ class Outputs:
         for result in report.results:
             if not result.setting.peer:
                 continue
-            comparison = self._compare_rounds(partner_of(report, result), result)
+            comparison = self._compare_rounds(matching_mrcore_result(report, result), result)
             result.comparison = comparison
             # A peer that wrote no output gets a separate warning.
             if comparison.verdict in ("differs", "unknown") and all(run.output_bytes for run in result.runs):

@@ -32,7 +32,7 @@ def conclude(report: Report, baseline: Report | None) -> None:
         _compare_baseline(report, baseline)
 
 
-def partner_of(report: Report, theirs: Result) -> Result:
+def matching_mrcore_result(report: Report, theirs: Result) -> Result:
     """Returns the mrcore result that a peer's result is compared with.
 
     It has the same input and cache state, the largest memory budget, and the peer's worker count (or the highest count,
@@ -41,7 +41,7 @@ def partner_of(report: Report, theirs: Result) -> Result:
     peer = theirs.setting
     *_, ours = [
         result
-        for result in _own(report)
+        for result in _mrcore_results(report)
         if peer.workers in (None, result.setting.workers)
         and (result.setting.fraction, result.setting.cache) == (peer.fraction, peer.cache)
     ]
@@ -50,7 +50,7 @@ def partner_of(report: Report, theirs: Result) -> Result:
 
 def _compare_peer(report: Report, peer_result: Result) -> None:
     """Adds the peer's time ratios and document counts to its result, and warns if it wrote no output."""
-    pairs = list(zip(peer_result.runs, partner_of(report, peer_result).runs, strict=True))
+    pairs = list(zip(peer_result.runs, matching_mrcore_result(report, peer_result).runs, strict=True))
     peer_result.summary["ratio"] = Spread.of(run.seconds / mrcore_run.seconds for run, mrcore_run in pairs)
     peer_result.summary["cpu_ratio"] = Spread.of(run.cpu_s / mrcore_run.cpu_s for run, mrcore_run in pairs)
     for run, mrcore_run in pairs:
@@ -63,7 +63,7 @@ def _compare_peer(report: Report, peer_result: Result) -> None:
 def _compare_digests(report: Report) -> None:
     """Adds a failure for each result whose output differs from the first run of the same job on the same input."""
     first_results: dict[tuple[str, float], Result] = {}
-    for result in _own(report):
+    for result in _mrcore_results(report):
         reference = first_results.setdefault((result.setting.job, result.setting.fraction), result)
         if other_digests := {run.digest for run in result.runs} - {reference.runs[0].digest}:
             report.failures.append(
@@ -84,8 +84,8 @@ def check_baseline(report: Report, baseline: Report, path: str) -> None:
         digests = f"its digest is {shown(baseline.corpus.digest)}, not {report.corpus.digest}"
         raise UsageError(f"the baseline was measured on another corpus: {shown(path)}: {digests}: use the same input")
     baseline_settings = {result.setting for result in baseline.results if result.runs}
-    missing = [result.setting for result in _own(report) if result.setting not in baseline_settings]
-    if len(missing) == len(_own(report)):
+    missing = [result.setting for result in _mrcore_results(report) if result.setting not in baseline_settings]
+    if len(missing) == len(_mrcore_results(report)):
         raise UsageError(
             f"the baseline has no result for {missing[0]}: {shown(path)}: use the same job and options as the baseline"
         )
@@ -97,7 +97,7 @@ def check_baseline(report: Report, baseline: Report, path: str) -> None:
 def _compare_baseline(report: Report, baseline: Report) -> None:
     """Adds baseline ratios to each result, and a failure if all its runs are slower than every baseline run."""
     baseline_runs = {result.setting: result.runs for result in baseline.results}
-    for result in _own(report):
+    for result in _mrcore_results(report):
         if runs := baseline_runs.get(result.setting):
             before = Spread.of(run.seconds for run in runs)
             result.summary["baseline_s"] = before
@@ -115,5 +115,5 @@ def _unpaired_ratio(before: Spread, now: Spread) -> Spread:
     return Spread(before.median / now.median, before.min / now.max, before.max / now.min)
 
 
-def _own(report: Report) -> list[Result]:
+def _mrcore_results(report: Report) -> list[Result]:
     return [result for result in report.results if not result.setting.peer]

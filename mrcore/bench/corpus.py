@@ -16,10 +16,10 @@ from mrcore.bench.uncompressed import uncompressed_blocks
 from mrcore.errors import MrcoreError, UsageError, shown
 from mrcore.formats.discovery.content import TABLES
 from mrcore.formats.discovery.inputs import Input, find_inputs
-from mrcore.formats.discovery.paths import Paths, like
+from mrcore.formats.discovery.paths import Paths, with_options_of
 from mrcore.formats.registry import SUFFIXES
 from mrcore.storage.filesystem.files import reading, writing
-from mrcore.storage.inputs.remote_files import host_and_place
+from mrcore.storage.inputs.remote_files import split_host_path
 
 _LINE_FORMATS = ("", "csv", "jsonl")
 
@@ -62,20 +62,20 @@ class Corpus:
     """
 
     def __init__(self, paths: Paths, *, has_roles: bool = False, has_lines: bool = True) -> None:
-        self._model = paths
+        self._original_paths = paths
         self._has_roles = has_roles
         self._has_lines = has_lines
         self.paths = [os.fsdecode(path) for path in paths]
-        self._found = {path: self._find(path) for path in self.paths}
-        all_inputs = [source for path in self.paths for source in self._found[path]]
+        self._inputs_by_path = {path: self._find(path) for path in self.paths}
+        all_inputs = [source for path in self.paths for source in self._inputs_by_path[path]]
         self.inputs = all_inputs if has_roles else list({source.path: source for source in all_inputs}.values())
         self.files = [_path_of(source) for source in self.inputs]
 
     def _find(self, path: str) -> list[Input]:
         """Returns the files that a path matches. Raises UsageError if they are remote or readable only once."""
         refuse_url(path, "the input of a benchmark")
-        if path != "-" and host_and_place(os.fsencode(path)) is None:
-            inputs = find_inputs(like(self._model, [path]), look=True)
+        if path != "-" and split_host_path(os.fsencode(path)) is None:
+            inputs = find_inputs(with_options_of(self._original_paths, [path]), look=True)
             if not any(source.is_stream for source in inputs):
                 return inputs
         name = "standard input" if path == "-" else shown(path)
@@ -83,7 +83,10 @@ class Corpus:
 
     def expanded_paths(self) -> list[str]:
         """Returns absolute paths for a peer's command, with each glob pattern replaced by its matches."""
-        groups = [[Path(path)] if os.path.exists(path) else [*map(_path_of, self._found[path])] for path in self.paths]
+        groups = [
+            [Path(path)] if os.path.exists(path) else [*map(_path_of, self._inputs_by_path[path])]
+            for path in self.paths
+        ]
         return [str(path.absolute()) for group in groups for path in group]
 
     def is_table(self) -> bool:
@@ -117,7 +120,7 @@ class Corpus:
         wanted_bytes = int(share * _size_of(self.inputs))
         copied_bytes = 0
         for index, path in enumerate(self.paths):
-            inputs = self._found[path]
+            inputs = self._inputs_by_path[path]
             target_dir = folder / str(index)
             if self._has_roles:
                 wanted_bytes = int(share * _size_of(inputs))
@@ -133,7 +136,7 @@ class Corpus:
                     copied_bytes += _copy(source, target, max(1, wanted_bytes - copied_bytes) if is_plain else size)
             if target_dir.exists():
                 paths.append(str(target_dir / root.name))
-        return Corpus(like(self._model, paths), has_lines=self._has_lines)
+        return Corpus(with_options_of(self._original_paths, paths), has_lines=self._has_lines)
 
 
 def _copy(source: Input, target: Path, size: int) -> int:

@@ -17,7 +17,7 @@ from mrcore import resources
 _INTERVAL_S = 0.005
 
 
-def memory_below(pid: int) -> tuple[int, int]:
+def descendant_memory(pid: int) -> tuple[int, int]:
     """Returns the total memory of a process's descendants in bytes, and how many of them use any memory."""
     sizes = []
     waiting = resources.children(pid)

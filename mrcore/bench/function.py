@@ -63,7 +63,7 @@ def bench_function(
         SerializationError: the job cannot be pickled.
         MrcoreError: a run failed, the input changed, or an argument is unusable.
     """
-    options = checked_options(_several(workers), _several(memory), (), _several(cache), repeat)
+    options = checked_options(_as_list(workers), _as_list(memory), (), _as_list(cache), repeat)
     with open(memfd_create("mrcore-bench"), "wb") as pickled:
         try:
             cloudpickle.dump(job, pickled)
@@ -91,5 +91,5 @@ def bench_function(
     return dict(msgspec.to_builtins(report))
 
 
-def _several(value: object) -> list[Any]:
+def _as_list(value: object) -> list[Any]:
     return list(value) if isinstance(value, Iterable) and not isinstance(value, str) else [value]

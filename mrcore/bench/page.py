@@ -64,7 +64,7 @@ def _program(result: Result) -> str:
     return f"{result.setting.peer} (peer)" if result.setting.peer else "mrcore"
 
 
-def _along(results: list[Result], *free: str) -> list[Result]:
+def _results_along_axes(results: list[Result], *free: str) -> list[Result]:
     """Returns the results that vary only in the settings named in ``free``.
 
     Every other setting is fixed at the last value of its sweep: the largest value, or the warm cache.
@@ -81,7 +81,7 @@ def _along(results: list[Result], *free: str) -> list[Result]:
 def _sweeps(results: list[Result], colours: dict[str, str]) -> Iterator[str]:
     """Yields a line plot for each setting that was swept over at least two values."""
     for axis, (title, x_title, position_of) in _AXES.items():
-        axis_results = [result for result in _along(results, axis) if getattr(result.setting, axis)]
+        axis_results = [result for result in _results_along_axes(results, axis) if getattr(result.setting, axis)]
         if len(ticks := dict(map(position_of, axis_results))) < 2:
             continue
         metric, y_title = ("mb_per_s", "MB/s") if axis == "workers" else ("seconds", "seconds")
@@ -102,7 +102,7 @@ def _peers(results: list[Result], colours: dict[str, str]) -> str:
         return ""
     figures = []
     for title, metric, clock in ("Peers", "seconds", "wall time"), ("Peers by CPU time", "cpu_s", "all processes"):
-        times = [(result, result.summary[metric]) for result in _along(results, "workers")]
+        times = [(result, result.summary[metric]) for result in _results_along_axes(results, "workers")]
         bars = [(label_of(result), {_program(result): time.median}, time) for result, time in times]
         figures.append(_figure(title, f"{clock}; shorter is faster", bar_plot(bars, colours)))
     return "".join(figures)
@@ -110,7 +110,9 @@ def _peers(results: list[Result], colours: dict[str, str]) -> str:
 
 def _stages(results: list[Result]) -> str:
     """Returns a stacked bar chart of mrcore's median time in each stage."""
-    mrcore_results = [result for result in _along(results, "workers", "memory", "cache") if not result.setting.peer]
+    mrcore_results = [
+        result for result in _results_along_axes(results, "workers", "memory", "cache") if not result.setting.peer
+    ]
     colours = colours_of(name for result in mrcore_results for run in result.runs for name in run.stages)
     bars = []
     for result in mrcore_results:

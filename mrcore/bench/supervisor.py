@@ -16,7 +16,7 @@ import threading
 import time
 from contextlib import suppress
 
-from mrcore.bench.footprint import folder_bytes, memory_below, peak_of
+from mrcore.bench.footprint import folder_bytes, descendant_memory, peak_of
 from mrcore.kernels.system.process import adopt_orphans, end_children
 
 _TICK_S = 1 / os.sysconf("SC_CLK_TCK")
@@ -38,7 +38,7 @@ def supervise(
 
     adopt_orphans()
     with (
-        peak_of(lambda: memory_below(os.getpid()), sampling) as memory,
+        peak_of(lambda: descendant_memory(os.getpid()), sampling) as memory,
         peak_of(lambda: (sum(map(folder_bytes, folders)),), sampling) as disk,
     ):
         busy_s = _busy_s()

@@ -85,15 +85,19 @@ _TOKENIZER_HELP = "a tokenizer.json, its directory, or a model such as openai-co
 
 def add_parser(verbs: Commands) -> None:
     """Registers all corpus commands."""
-    _add_common(_add(verbs, "extract", _EXTRACT, "Convert WET, WARC or whole files to JSON Lines."), "extract")
+    _add_common(
+        _add_corpus_command(verbs, "extract", _EXTRACT, "Convert WET, WARC or whole files to JSON Lines."), "extract"
+    )
     _add_filters(verbs)
     _add_models(verbs)
-    _add_statistics_and_orders(verbs)
+    _add_stats_and_training_commands(verbs)
 
 
 def _add_filters(verbs: Commands) -> None:
     """Registers ``dedup``, ``quality``, ``decontaminate``, ``block`` and ``mask``."""
-    parser = _add(verbs, "dedup", _DEDUP, "Remove exact or near duplicates of documents, paragraphs or lines.")
+    parser = _add_corpus_command(
+        verbs, "dedup", _DEDUP, "Remove exact or near duplicates of documents, paragraphs or lines."
+    )
     parser.optional_numbers = (("--near", "0.8"),)
     add = parser.common.add_argument
     add(
@@ -131,7 +135,9 @@ def _add_filters(verbs: Commands) -> None:
     )
     _add_common(parser, "dedup")
 
-    parser = _add(verbs, "quality", _QUALITY, "Remove documents that fail the rules of Gopher, C4 or FineWeb.")
+    parser = _add_corpus_command(
+        verbs, "quality", _QUALITY, "Remove documents that fail the rules of Gopher, C4 or FineWeb."
+    )
     add = parser.common.add_argument
     add("--rules", default="gopher", metavar="NAMES", help="gopher (default), c4, fineweb, or several with commas")
     add(
@@ -145,7 +151,9 @@ def _add_filters(verbs: Commands) -> None:
     add("--words", choices=("blanks", "punctuation"), help="what separates words (default: depends on --rules)")
     _add_common(parser, "quality")
 
-    parser = _add(verbs, "decontaminate", _DECONTAMINATE, "Remove documents that share n words with a test example.")
+    parser = _add_corpus_command(
+        verbs, "decontaminate", _DECONTAMINATE, "Remove documents that share n words with a test example."
+    )
     _add_against(parser.common, "files with the test examples", required=True)
     parser.common.add_argument("-n", type=int, default=13, metavar="N", help="words that must match (default: 13)")
     parser.common.add_argument(
@@ -153,7 +161,7 @@ def _add_filters(verbs: Commands) -> None:
     )
     _add_common(parser, "decontaminate")
 
-    parser = _add(verbs, "block", _BLOCK, "Remove documents whose domain or URL is on a list.")
+    parser = _add_corpus_command(verbs, "block", _BLOCK, "Remove documents whose domain or URL is on a list.")
     add = parser.common.add_argument
     add(
         "--domains",
@@ -165,7 +173,7 @@ def _add_filters(verbs: Commands) -> None:
     add("--url-field", default="url", metavar="COLUMN", help="the column of the URL (default: url)")
     _add_common(parser, "block")
 
-    parser = _add(
+    parser = _add_corpus_command(
         verbs, "mask", _MASK, "Replace e-mail addresses and public IPv4 addresses. This is not anonymization."
     )
     add = parser.common.add_argument
@@ -178,7 +186,9 @@ def _add_filters(verbs: Commands) -> None:
 
 def _add_models(verbs: Commands) -> None:
     """Registers the commands that apply a model or a user function: ``classify``, ``score`` and ``rewrite``."""
-    parser = _add(verbs, "classify", _CLASSIFY, "Label documents with a fastText model, and remove the unwanted ones.")
+    parser = _add_corpus_command(
+        verbs, "classify", _CLASSIFY, "Label documents with a fastText model, and remove the unwanted ones."
+    )
     add = parser.common.add_argument
     add("--model", required=True, metavar="FILE|NAME", help="a .bin or .ftz file, or OWNER/NAME on Hugging Face")
     add("--keep", action="append", metavar="NAMES", help="comma-separated labels to keep; repeatable")
@@ -188,7 +198,9 @@ def _add_models(verbs: Commands) -> None:
     _add_common(parser, "classify")
 
     about = "Score documents with a model written in Python, and remove those outside the limits."
-    parser = _add(verbs, "score", _SCORE, about, _MODELS + _RECORDS, "FILE.py[:NAME] [PATH ...] [-- ARG ...]")
+    parser = _add_corpus_command(
+        verbs, "score", _SCORE, about, _MODELS + _RECORDS, "FILE.py[:NAME] [PATH ...] [-- ARG ...]"
+    )
     parser.set_defaults(job_arguments=[])
     add = parser.common.add_argument
     add("--column", metavar="COLUMN", help="add the score as this column")
@@ -205,7 +217,9 @@ def _add_models(verbs: Commands) -> None:
     _add_common(parser, "score")
 
     about = "Replace the text of each document with the result of a Python function."
-    parser = _add(verbs, "rewrite", _REWRITE, about, _FUNCTIONS, "FILE.py[:NAME] [PATH ...] [-- ARG ...]")
+    parser = _add_corpus_command(
+        verbs, "rewrite", _REWRITE, about, _FUNCTIONS, "FILE.py[:NAME] [PATH ...] [-- ARG ...]"
+    )
     parser.set_defaults(job_arguments=[])
     add = parser.common.add_argument
     add("--columns", metavar="NAMES", help="comma-separated columns whose values are passed after the text")
@@ -221,9 +235,11 @@ def _add_models(verbs: Commands) -> None:
     _add_common(parser, "rewrite")
 
 
-def _add_statistics_and_orders(verbs: Commands) -> None:
+def _add_stats_and_training_commands(verbs: Commands) -> None:
     """Registers ``stats``, ``shuffle``, ``mix`` and ``tokenize``."""
-    parser = _add(verbs, "stats", _STATS, "Print the size, text lengths and share of duplicates of a corpus.", "")
+    parser = _add_corpus_command(
+        verbs, "stats", _STATS, "Print the size, text lengths and share of duplicates of a corpus.", ""
+    )
     parser.common.add_argument(
         "--tokens",
         metavar="FILE|NAME",
@@ -236,7 +252,9 @@ def _add_statistics_and_orders(verbs: Commands) -> None:
     )
     _add_common(parser, "stats")
 
-    parser = _add(verbs, "shuffle", _SHUFFLE, "Write records unchanged, in a random order determined by the seed.", "")
+    parser = _add_corpus_command(
+        verbs, "shuffle", _SHUFFLE, "Write records unchanged, in a random order determined by the seed.", ""
+    )
     parser.common.add_argument("--seed", type=int, default=0, metavar="N", help="random seed (default: 0)")
     parser.common.add_argument(
         "-R", "--reducers", type=int, metavar="N", help="number of part files (default: one per 256 MiB)"
@@ -244,7 +262,7 @@ def _add_statistics_and_orders(verbs: Commands) -> None:
     _add_common(parser, "shuffle")
 
     about = "Take a share of a token budget from each source, and write the documents or their tokens, shuffled."
-    parser = _add(verbs, "mix", _MIX, about, "", "PATH=WEIGHT ...")
+    parser = _add_corpus_command(verbs, "mix", _MIX, about, "", "PATH=WEIGHT ...")
     add = parser.common.add_argument
     add("--tokens", required=True, metavar="N", help="total token budget, such as 500M or 10B")
     add("--tokenizer", required=True, metavar="FILE|NAME", help=_TOKENIZER_HELP)
@@ -254,7 +272,9 @@ def _add_statistics_and_orders(verbs: Commands) -> None:
     _add_shards(parser, "write token shards instead of documents")
     _add_common(parser, "mix")
 
-    parser = _add(verbs, "tokenize", _TOKENIZE, "Write the token ids of documents as shards for a trainer.", _SHARDS)
+    parser = _add_corpus_command(
+        verbs, "tokenize", _TOKENIZE, "Write the token ids of documents as shards for a trainer.", _SHARDS
+    )
     parser.common.add_argument("--tokenizer", required=True, metavar="FILE|NAME", help=_TOKENIZER_HELP)
     parser.common.add_argument("--seed", type=int, metavar="N", help="shuffle the documents (default: keep the order)")
     _add_shards(parser, "shard format (default: megatron; npy is OLMo's)")
@@ -272,7 +292,7 @@ def _add_shards(parser: Parser, format_help: str) -> None:
     add("--shard-tokens", metavar="N", help="start a new shard after N tokens, such as 100M (default: 2^30)")
 
 
-def _add(
+def _add_corpus_command(
     verbs: Commands, verb: str, examples: str, about: str, notes: str = _RECORDS, operands: str = "[PATH ...]"
 ) -> Parser:
     """Registers one corpus command with its operands, and returns its parser."""

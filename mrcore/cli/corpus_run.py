@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from mrcore.base.notes import note
 from mrcore.cli.arguments.input_options import columnar_form_of
-from mrcore.cli.arguments.options import check_streams, options_of, settle_output
+from mrcore.cli.arguments.options import check_input_and_output, options_of, resolve_dash_output
 from mrcore.cli.jobs.graph_run import perform, refuse_terminal, report, sink_of
 from mrcore.cli.printing.output import check_open, write_out
 from mrcore.corpus import sources, steps
@@ -37,9 +37,9 @@ def run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs a corpus command and returns the exit status."""
     runs_user_code = arguments.verb in ("score", "rewrite")
     NumPy.is_wanted = runs_user_code or not arguments.requests.is_installed
-    _settle_shards(arguments)
-    settle_output(arguments)
-    check_streams(arguments, closed)
+    _resolve_shard_options(arguments)
+    resolve_dash_output(arguments)
+    check_input_and_output(arguments, closed)
     if arguments.output is None or arguments.json or arguments.dry_run:
         check_open()
     if arguments.verb != "stats" and arguments.json and arguments.output is None:
@@ -47,11 +47,11 @@ def run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
     with contextlib.ExitStack() as stack:
         stdout = 1
         if runs_user_code:
-            from mrcore.cli.jobs.run import own_process, prints_are_notes
+            from mrcore.cli.jobs.run import prepare_for_user_code, redirect_stdout_to_stderr
 
             if arguments.requests.is_installed:
-                own_process(arguments)
-            stdout = stack.enter_context(prints_are_notes())
+                prepare_for_user_code(arguments)
+            stdout = stack.enter_context(redirect_stdout_to_stderr())
         plan, sink, report_sink = _plan_of(arguments, stdout)
         options = options_of(arguments)
         graph = job_graph(plan, options)
@@ -66,7 +66,7 @@ def run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
     return 0
 
 
-def _settle_shards(arguments: argparse.Namespace) -> None:
+def _resolve_shard_options(arguments: argparse.Namespace) -> None:
     """Determines whether the command writes token ids, and validates the shard options.
 
     Sets ``arguments.writes_tokens``. Also sets ``arguments.single`` if ``-o`` names a token file such as ``train.bin``.

@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
     from mrcore.net.process_clock import ProcessClock
 
-LOOK_S = 0.5
-_writing = threading.Lock()
+POLL_INTERVAL_S = 0.5
+_log_lock = threading.Lock()
 
 
 class Service(Protocol):
@@ -54,9 +54,9 @@ def serve(
         while service.is_alive:
             if is_done(service):
                 return 0
-            time.sleep(LOOK_S)
+            time.sleep(POLL_INTERVAL_S)
     except KeyboardInterrupt:
-        arguments.requests.hold()  # do not raise Stopped again during the shutdown
+        arguments.requests.disable_interrupts()  # do not raise Stopped again during the shutdown
         finish(service)
         write_line("stopping")
         return 0
@@ -72,7 +72,7 @@ def write_line(text: str) -> None:
     """
     from mrcore.net.process_clock import process_clock
 
-    with _writing:
+    with _log_lock:
         write_note("\n".join([log_line(process_clock(), line) for line in text.splitlines() or [""]]))
 
 

@@ -5,35 +5,35 @@ from __future__ import annotations
 import os
 import sys
 
-from mrcore.cli.stop_requests import Requests
+from mrcore.cli.stop_requests import StopRequests
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import NoReturn
 
-_YOUNG_OBJECTS = 50_000
+_GC_THRESHOLD = 50_000
 """Allocations between garbage collections. With Python's default, objects created by imports are scanned often."""
 
 
 def entry() -> NoReturn:
     """Entry point of the installed script, and of ``python -m mrcore``."""
-    requests = Requests()
+    requests = StopRequests()
     requests.install()
     import gc
 
-    gc.set_threshold(_YOUNG_OBJECTS)
+    gc.set_threshold(_GC_THRESHOLD)
     from mrcore.cli.main import main
 
     try:
         status: object = main(requests=requests)
     except SystemExit as system_exit:  # after --help, or for bad usage
         status = system_exit.code
-    leave(requests, status)
+    exit_process(requests, status)
 
 
-def leave(requests: Requests, status: object) -> NoReturn:
+def exit_process(requests: StopRequests, status: object) -> NoReturn:
     """Exits the process with ``status``, skipping interpreter shutdown where that is safe."""
-    requests.hold()
+    requests.disable_interrupts()
     requests.status = status if isinstance(status, int) else 0
     try:
         sys.stderr.flush()
@@ -42,11 +42,11 @@ def leave(requests: Requests, status: object) -> NoReturn:
     # A normal exit is needed if atexit handlers may exist: a user's job can register some, and mrcore registers one to
     # delete its temporary copies of piped input.
     if "mrcore.cli.jobs.run" not in sys.modules and "mrcore.formats.discovery.held_files" not in sys.modules:
-        _leave_at_once(requests.status)
+        _exit_without_shutdown(requests.status)
     sys.exit(requests.status)
 
 
-def _leave_at_once(status: int) -> None:
+def _exit_without_shutdown(status: int) -> None:
     """Exits the process without interpreter shutdown, which takes as long as a small job.
 
     Returns without exiting if standard output cannot be flushed.

@@ -12,7 +12,7 @@ import os
 import sys
 
 from mrcore.cli.printing.output import write_note, write_out
-from mrcore.cli.stop_requests import Requests, Stopped
+from mrcore.cli.stop_requests import StopRequests, Stopped
 from mrcore.errors import (
     BudgetError,
     DiskFullError,
@@ -31,11 +31,11 @@ if TYPE_CHECKING:
 
     Perform = Callable[[argparse.Namespace, set[int]], int]
 
-_TABLES = (".csv", ".csv.gz", ".parquet")  # users rarely intend to process these as plain text
+_TABLE_SUFFIXES = (".csv", ".csv.gz", ".parquet")  # users rarely intend to process these as plain text
 _SIGINT = 2  # importing `signal` takes longer than printing the help page
 
 
-def main(argv: list[str] | None = None, requests: Requests | None = None, instead: Perform | None = None) -> int:
+def main(argv: list[str] | None = None, requests: StopRequests | None = None, instead: Perform | None = None) -> int:
     """Runs the command and returns its exit status: 0, or a status that :mod:`mrcore.errors` defines.
 
     Args:
@@ -43,16 +43,16 @@ def main(argv: list[str] | None = None, requests: Requests | None = None, instea
         requests: the stop signal handler, if the command owns the process.
         instead: a function to call in place of :func:`perform`.
     """
-    requests = requests or Requests()  # not installed, so it receives no signals
+    requests = requests or StopRequests()  # not installed, so it receives no signals
     try:
-        requests.let_go()
+        requests.enable_interrupts()
         status = _run(argv, requests, instead or perform)
-        requests.hold()
+        requests.disable_interrupts()
     except JobDetached as detached:
-        requests.hold()
+        requests.disable_interrupts()
         status = _fail("".join(["the job continues on the cluster", *getattr(detached, "__notes__", ())]), 0)
     except KeyboardInterrupt as interrupt:
-        requests.hold()
+        requests.disable_interrupts()
         signal_number = interrupt.number if isinstance(interrupt, Stopped) else _SIGINT
         text = "interrupted" if signal_number == _SIGINT else "terminated"
         status = _fail("".join([text, *getattr(interrupt, "__notes__", ())]), 128 + signal_number)
@@ -105,7 +105,7 @@ def _perform(arguments: argparse.Namespace, closed: set[int]) -> int:
 
         configure_from_text(text)
     if arguments.verb != "submit":  # a submitted job runs in the service
-        _get_ready(arguments)
+        _prepare_process(arguments)
         _skip_reports(arguments)
         if has_urls:
             from mrcore.cli.arguments.store_urls import start_workers
@@ -115,7 +115,7 @@ def _perform(arguments: argparse.Namespace, closed: set[int]) -> int:
     status: int = _run_verb(arguments, closed)
     if sys.stdout is not None:
         write_out()
-    if arguments.verb in ("sort", "top", "distinct") and not arguments.quiet and first_path.endswith(_TABLES):
+    if arguments.verb in ("sort", "top", "distinct") and not arguments.quiet and first_path.endswith(_TABLE_SUFFIXES):
         from mrcore.cli.guesses.tables_as_text import note_table_as_text
 
         note_table_as_text(arguments, first_path)
@@ -177,7 +177,7 @@ def _load_msgspec() -> None:
             del sys.modules["typing_extensions"]
 
 
-def _get_ready(arguments: argparse.Namespace) -> None:
+def _prepare_process(arguments: argparse.Namespace) -> None:
     """Speeds up later imports, and enables the lookup of input files on cluster workers if needed."""
     from mrcore.base.importing import install_finder
 
@@ -187,14 +187,14 @@ def _get_ready(arguments: argparse.Namespace) -> None:
         _load_msgspec()
     if getattr(arguments, "executor", "") == "cluster":
         from mrcore.cli.arguments.options import place_of
-        from mrcore.distributed.driver.input_finder import look_through
+        from mrcore.distributed.driver.input_finder import use_cluster_inputs
 
-        look_through(place_of(arguments))  # the input may be on the workers' disks
+        use_cluster_inputs(place_of(arguments))  # the input may be on the workers' disks
     elif "MRCORE_COORDINATOR" in os.environ:
-        _look_for_remote_files(arguments)
+        _enable_remote_inputs(arguments)
 
 
-def _run(argv: list[str] | None, requests: Requests, run: Perform) -> int:
+def _run(argv: list[str] | None, requests: StopRequests, run: Perform) -> int:
     """Parses the command line and passes it to ``run``. Prints any error, and returns the exit status."""
     verbose = False
     failure_status = 0
@@ -263,14 +263,14 @@ def _open_standard_descriptors() -> set[int]:
     return closed
 
 
-def _look_for_remote_files(arguments: argparse.Namespace) -> None:
+def _enable_remote_inputs(arguments: argparse.Namespace) -> None:
     """Lets commands without cluster options, such as ``head``, read files on the disks of cluster workers."""
-    from mrcore.storage.inputs.remote_files import host_and_place
+    from mrcore.storage.inputs.remote_files import split_host_path
 
-    if any(host_and_place(os.fsencode(path)) for path in getattr(arguments, "paths", ())):
-        from mrcore.distributed.driver.input_finder import look_where_told
+    if any(split_host_path(os.fsencode(path)) for path in getattr(arguments, "paths", ())):
+        from mrcore.distributed.driver.input_finder import use_default_cluster_inputs
 
-        look_where_told()
+        use_default_cluster_inputs()
 
 
 def _fail(text: str, status: int, error: Exception | None = None) -> int:

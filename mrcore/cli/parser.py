@@ -25,7 +25,7 @@ _SHARED_SUBJECTS = (  # the groups of options that a short page leaves out
 )  # fmt: skip
 
 
-class Unstated(str):
+class DefaultValue(str):
     """Marks an option's default, to distinguish it from the same value passed explicitly by the user."""
 
     __slots__ = ()
@@ -96,7 +96,9 @@ class Parser(argparse.ArgumentParser):
         """
         import textwrap
 
-        examples = self.examples or "\n".join([inner.examples.partition("\n")[0] for inner in below(self).values()])
+        examples = self.examples or "\n".join(
+            [inner.examples.partition("\n")[0] for inner in subcommand_parsers(self).values()]
+        )
         summary, *details = _paragraphs(self.description)
         formatter = self._get_formatter()
         formatter.add_usage(self.usage, self._actions, [])
@@ -188,7 +190,7 @@ def add_verbose(*parsers: Parser) -> None:
         parser.common.add_argument("-v", "--verbose", action="store_true", help="show internal tracebacks on errors")
 
 
-def below(parser: argparse.ArgumentParser) -> dict[str, Parser]:
+def subcommand_parsers(parser: argparse.ArgumentParser) -> dict[str, Parser]:
     """Returns the parsers of the subcommands by name."""
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
@@ -201,7 +203,7 @@ def parser_of(parser: argparse.ArgumentParser, words: Sequence[str | None]) -> a
     """Returns the parser of the subcommand that the words name."""
     for word in words:
         if word is not None:
-            parser = below(parser)[word]
+            parser = subcommand_parsers(parser)[word]
     return parser
 
 

@@ -9,7 +9,7 @@ import re
 import sys
 
 from mrcore.cli.overview import ABOUT, COMMANDS, overview
-from mrcore.cli.parser import Parser, Unstated, below, parser_of, print_help
+from mrcore.cli.parser import Parser, DefaultValue, subcommand_parsers, parser_of, print_help
 from mrcore.cli.printing.output import write_out
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.version import __version__
@@ -77,7 +77,7 @@ def parse(given: Sequence[str]) -> argparse.Namespace:
         advice = None
         verb_index = next((i for i, word in enumerate(given) if not word.startswith("-")), 0)
         if given[verb_index] in _VERBS:
-            flags = below(parser)[given[verb_index]]._option_string_actions
+            flags = subcommand_parsers(parser)[given[verb_index]]._option_string_actions
             # Miller users put format options before the command.
             verb_first = [given[verb_index], *given[:verb_index], *given[verb_index + 1 :]]
             advice = for_bad_usage(verb_first, str(error), flags, lambda words: parse_with(parser, words))
@@ -96,13 +96,15 @@ def parse_with(parser: Parser, argv: Sequence[str]) -> argparse.Namespace:
         if command_parser.parse_words is not None:
             arguments = command_parser.parse_words(command_parser, argv[start:])
             if start > 1:  # options of submit may also precede its subcommand
-                outer = below(parser)[argv[0]].parse_args(argv[1 : start - 1])
+                outer = subcommand_parsers(parser)[argv[0]].parse_args(argv[1 : start - 1])
                 arguments = argparse.Namespace(**vars(outer) | vars(arguments) | {"action": argv[start - 1]})
             arguments.verb = argv[0]
             arguments.parser = parser
             return _with_executor(arguments)
         # argparse puts all paths before the first option into `paths`, and does not recognise those after it.
-        arguments, leftovers = parser.parse_known_args(_with_count(_with_numbers(command_parser, argv[:options_end])))
+        arguments, leftovers = parser.parse_known_args(
+            _expand_head_count(_fill_optional_numbers(command_parser, argv[:options_end]))
+        )
         selected_parser = parser_of(parser, (arguments.verb, getattr(arguments, "action", None)))
         _check_unknown(
             selected_parser, arguments, [*leftovers, *([] if "paths" in arguments else argv[options_end + 1 :])]
@@ -128,10 +130,10 @@ def _command_in(parser: Parser, words: Sequence[str]) -> tuple[Parser, int]:
     """Returns the parser of the innermost subcommand in ``words``, and the index of the word after its name."""
     start = 0
     index = 0
-    while index < len(words) and below(parser):
+    while index < len(words) and subcommand_parsers(parser):
         option = parser._option_string_actions.get(words[index].partition("=")[0])
-        if words[index] in below(parser):
-            parser = below(parser)[words[index]]
+        if words[index] in subcommand_parsers(parser):
+            parser = subcommand_parsers(parser)[words[index]]
             start = index + 1
             index = start
         elif option is not None and start:
@@ -141,7 +143,7 @@ def _command_in(parser: Parser, words: Sequence[str]) -> tuple[Parser, int]:
     return parser, start
 
 
-def _with_numbers(parser: Parser, words: Sequence[str]) -> list[str]:
+def _fill_optional_numbers(parser: Parser, words: Sequence[str]) -> list[str]:
     """Returns ``words`` with defaults filled in for omitted optional numbers, as in ``--near=0.8``.
 
     Otherwise argparse would consume a following path as the option's value.
@@ -153,7 +155,7 @@ def _with_numbers(parser: Parser, words: Sequence[str]) -> list[str]:
     ]
 
 
-def _with_count(words: list[str]) -> list[str]:
+def _expand_head_count(words: list[str]) -> list[str]:
     """Rewrites ``head -5`` as ``head --rows=5``, unless a file named ``-5`` exists."""
     if words[:1] == ["head"] and words[1:] and re.fullmatch(r"-[0-9]+", words[1]) and not os.path.lexists(words[1]):
         return ["head", f"--rows={words[1][1:]}", *words[2:]]
@@ -162,7 +164,7 @@ def _with_count(words: list[str]) -> list[str]:
 
 def _with_executor(arguments: argparse.Namespace) -> argparse.Namespace:
     """Lets ``--coordinator`` imply a cluster, unless ``--executor`` is given."""
-    if isinstance(getattr(arguments, "executor", None), Unstated):
+    if isinstance(getattr(arguments, "executor", None), DefaultValue):
         arguments.executor = "local" if arguments.coordinator is None else "cluster"
     return arguments
 

@@ -14,7 +14,7 @@ import sys
 import threading
 import time
 
-from mrcore.cli.stop_requests import Requests
+from mrcore.cli.stop_requests import StopRequests
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -23,10 +23,10 @@ if TYPE_CHECKING:
     from mrcore.service.job_order import JobOrder
     from mrcore.storage.job_history.history_served import ServedRecord
 
-LOOK_S = 0.1
-POLITE_S = 2.0
-PATIENT_S = 10.0
-"""A cancelled job gets SIGTERM after ``POLITE_S`` seconds, and SIGKILL after another ``PATIENT_S``."""
+CANCEL_POLL_INTERVAL_S = 0.1
+SIGTERM_DELAY_S = 2.0
+SIGKILL_DELAY_S = 10.0
+"""A cancelled job gets SIGTERM after ``SIGTERM_DELAY_S`` seconds, and SIGKILL after another ``SIGKILL_DELAY_S``."""
 
 
 class ServedJob:
@@ -36,9 +36,9 @@ class ServedJob:
         self._order = order
         self._record = record
         self._error: BaseException | None = None
-        self._ending = threading.Lock()
+        self._finish_lock = threading.Lock()
 
-    def run(self, requests: Requests) -> int:
+    def run(self, requests: StopRequests) -> int:
         """Runs the job on behalf of its submitter, records the outcome and returns the exit status."""
         from mrcore.cli.main import main
         from mrcore.storage.outputs.output_owners import Submitter, act_for
@@ -106,10 +106,10 @@ class ServedJob:
         process.
         """
         while not self._record.cancel_wanted():
-            time.sleep(LOOK_S)
-        time.sleep(POLITE_S)
+            time.sleep(CANCEL_POLL_INTERVAL_S)
+        time.sleep(SIGTERM_DELAY_S)
         os.kill(os.getpid(), signal.SIGTERM)
-        time.sleep(PATIENT_S)
+        time.sleep(SIGKILL_DELAY_S)
         self._finish(128 + signal.SIGKILL)
         os.killpg(0, signal.SIGKILL)
 
@@ -119,7 +119,7 @@ class ServedJob:
 
         error = self._error
         text = str(error) if isinstance(error, Exception) else f"the job exited with status {status}: see its log"
-        with self._ending:
+        with self._finish_lock:
             if not status:
                 self._record.finish("succeeded")
                 remove_variables(self._order.variables)  # a successful job is never resumed
@@ -134,19 +134,19 @@ class ServedJob:
 
 def _enter() -> None:
     """Reads a job from standard input and runs it, unless another process has already claimed it."""
-    requests = Requests()
+    requests = StopRequests()
     requests.install()
     import msgspec
 
-    from mrcore.cli.entry import leave
+    from mrcore.cli.entry import exit_process
     from mrcore.service.job_order import JobOrder
     from mrcore.storage.job_history.history_served import ServedRecord
 
     order = msgspec.json.decode(sys.stdin.buffer.read(), type=JobOrder)
     record = ServedRecord.claim(order.id, order.about())
     if record is not None:
-        record.take_standard_files()
-        leave(requests, ServedJob(order, record).run(requests))
+        record.redirect_stdio()
+        exit_process(requests, ServedJob(order, record).run(requests))
 
 
 if __name__ == "__main__":

@@ -14,8 +14,8 @@ from mrcore.cli.arguments.input_options import input_paths
 from mrcore.cli.overview import COMMANDS
 from mrcore.errors import InputError
 from mrcore.formats.discovery.inputs import find_inputs
-from mrcore.formats.discovery.paths import like
-from mrcore.service.allowed import Allowed
+from mrcore.formats.discovery.paths import with_options_of
+from mrcore.service.allowed import AllowedPaths
 from mrcore.service.refusal import Refusal
 from mrcore.storage.inputs.remote_files import dataset_of
 
@@ -23,13 +23,13 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-_LISTS = ("against", "domains", "urls")  # corpus options that accept directories and patterns
+_PATH_LIST_OPTIONS = ("against", "domains", "urls")  # corpus options that accept directories and patterns
 _TOKENIZER_FILES = ("tokenizer.json", "tokenizer_config.json")
 
 
 def check_inputs(arguments: argparse.Namespace, roots: Sequence[str]) -> None:
     """Raises InputError if the command would read a file that is not allowed."""
-    allowed = Allowed(roots)
+    allowed = AllowedPaths(roots)
     for path in _files_read(arguments):
         try:
             allowed.resolve(path)
@@ -44,10 +44,12 @@ def _files_read(arguments: argparse.Namespace) -> Iterator[str]:
     if verb == "sort":  # sort does not expand patterns or directories
         yield from paths
     elif verb in COMMANDS["corpora"]:  # the reader depends on the files found, so check them all
-        yield from _found([*paths, *_local([path for name in _LISTS for path in getattr(arguments, name, None) or ()])])
+        yield from _expand_paths(
+            [*paths, *_local([path for name in _PATH_LIST_OPTIONS for path in getattr(arguments, name, None) or ()])]
+        )
         yield from _tokenizer_files(arguments.tokens if verb == "stats" else arguments.tokenizer)
     elif verb == "run":  # a user's program may also read any of the files
-        yield from _found(paths)
+        yield from _expand_paths(paths)
     elif verb == "grep":
         from mrcore.engine.search.sources import Listing, find_sources
 
@@ -57,7 +59,7 @@ def _files_read(arguments: argparse.Namespace) -> Iterator[str]:
     else:
         # Text commands read a table only with --field.
         is_table = verb != "streaming" and getattr(arguments, "field", "") is not None
-        yield from _found(like(input_paths(arguments, is_table=is_table), paths))
+        yield from _expand_paths(with_options_of(input_paths(arguments, is_table=is_table), paths))
 
 
 def _local(paths: Iterable[str]) -> list[str]:
@@ -68,7 +70,7 @@ def _local(paths: Iterable[str]) -> list[str]:
     return [path for path in paths if path != "-" and dataset_of(os.fsencode(path)) is None and not is_url(path)]
 
 
-def _found(paths: Iterable[str | bytes]) -> list[str]:
+def _expand_paths(paths: Iterable[str | bytes]) -> list[str]:
     """Expands directories and glob patterns into a list of file paths."""
     return [os.fsdecode(source.path) for source in find_inputs(paths, raw=True)]
 

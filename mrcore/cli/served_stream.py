@@ -14,7 +14,7 @@ import threading
 import time
 
 from mrcore.base.urls import is_url
-from mrcore.cli.stop_requests import Requests
+from mrcore.cli.stop_requests import StopRequests
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from mrcore.service.stream_folder import StreamEnd, StreamFolder, StreamOrder
 
-LOOK_S = 1.0
+MAINTENANCE_INTERVAL_S = 1.0
 # The maximum length, in characters, of a recorded error message or traceback.
 TEXT_MAX = 1 << 16
 
@@ -34,16 +34,16 @@ class ServedStream:
         self._folder = folder
         self._order = order
         self._error: BaseException | None = None
-        self._has_held_store = False
+        self._has_claimed_state = False
         self._is_drained = False  # tracked here, because state in an object store leaves no record of a drain
 
-    def run(self, requests: Requests) -> int:
+    def run(self, requests: StopRequests) -> int:
         """Runs the stream on behalf of its submitter, records the outcome and returns the exit status."""
         from mrcore.cli.main import main
         from mrcore.storage.outputs.output_owners import Submitter, act_for
 
         act_for(Submitter(self._order.owner, self._order.is_admin))
-        threading.Thread(target=self._keep_up, name="mrcore-log", daemon=True).start()
+        threading.Thread(target=self._run_maintenance, name="mrcore-log", daemon=True).start()
         status = main(self._order.words, requests, self._perform)
         with contextlib.suppress(OSError):  # if this fails, the stream's record still has the outcome
             self._folder.write_end(self._end(status, is_asked=bool(requests.number)))
@@ -97,26 +97,26 @@ class ServedStream:
         """Rejects object store state owned by another submitter. With ``claims``, also records the owner."""
         from mrcore.storage.outputs.output_guard import guard_url
 
-        if is_url(self._order.state) and not self._has_held_store:
+        if is_url(self._order.state) and not self._has_claimed_state:
             guard_url(self._order.state.encode(), claims=claims)
-            self._has_held_store = claims
+            self._has_claimed_state = claims
 
-    def _keep_up(self) -> None:
+    def _run_maintenance(self) -> None:
         """Periodically trims the log, and claims the state in an object store once the stream has started."""
         from mrcore.errors import MrcoreError
         from mrcore.service.stream_states import record_of
 
         while True:
-            time.sleep(LOOK_S)
+            time.sleep(MAINTENANCE_INTERVAL_S)
             with contextlib.suppress(OSError, MrcoreError):  # retried in the next iteration
                 self._folder.shorten_log()
-                if is_url(self._order.state) and not self._has_held_store:
+                if is_url(self._order.state) and not self._has_claimed_state:
                     record = record_of(self._folder.id, self._order.state)
                     if record is not None and record.pid == os.getpid():
                         self._guard_store(claims=True)
 
     def _end(self, status: int, *, is_asked: bool) -> StreamEnd:
-        """Returns the stream's outcome: drained, stopped or failed. ``is_asked`` means a stop signal arrived."""
+        """Returns the stream's outcome: drained, stopped or failed. ``expects_answer`` means a stop signal arrived."""
         from mrcore.errors import MrcoreError, plain_text
         from mrcore.service.stream_folder import StreamEnd
         from mrcore.storage.job_history.stream_records import record_by_id
@@ -128,7 +128,9 @@ class ServedStream:
             return StreamEnd("drained") if is_drained else StreamEnd("stopped", is_signalled=is_asked)
         text = str(error) if isinstance(error, MrcoreError) else f"the stream exited with status {status}: see its log"
         trace = getattr(error, "user_traceback", "")
-        has_run = self._order.restarts > 0 or self._has_held_store or (record is not None and record.pid == os.getpid())
+        has_run = (
+            self._order.restarts > 0 or self._has_claimed_state or (record is not None and record.pid == os.getpid())
+        )
         # A stream that never ran is not restarted: the user who just started it will see the error.
         is_permanent = not has_run or _is_permanent(error)
         return StreamEnd("failed", plain_text(text[:TEXT_MAX]), plain_text(trace[-TEXT_MAX:]), is_permanent)
@@ -145,9 +147,9 @@ def _is_permanent(error: BaseException | None) -> bool:
 
 def _enter() -> None:
     """Takes over the lock passed as standard input, and runs the stream whose ID is the first argument."""
-    requests = Requests()
+    requests = StopRequests()
     requests.install()
-    from mrcore.cli.entry import leave
+    from mrcore.cli.entry import exit_process
     from mrcore.service.stream_folder import StreamFolder, write_pid
 
     write_pid(os.dup(0), os.getpid())  # the duplicate stays open, and child programs do not inherit it
@@ -155,7 +157,7 @@ def _enter() -> None:
     os.close(null_fd)
     folder = StreamFolder(sys.argv[1])
     if (order := folder.order()) is not None:
-        leave(requests, ServedStream(folder, order).run(requests))
+        exit_process(requests, ServedStream(folder, order).run(requests))
 
 
 if __name__ == "__main__":

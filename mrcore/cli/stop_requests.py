@@ -21,9 +21,9 @@ if TYPE_CHECKING:
     from types import FrameType
     from typing import Any, NoReturn
 
-_ASKING = (_signal.SIGINT, _signal.SIGTERM, _signal.SIGHUP)
-_REMIND_S = 0.05
-_SAME_S = 0.1
+_STOP_SIGNALS = (_signal.SIGINT, _signal.SIGTERM, _signal.SIGHUP)
+_RERAISE_INTERVAL_S = 0.05
+_DUPLICATE_SIGINT_S = 0.1
 """A second SIGINT within this time is a duplicate: programs like timeout(1) signal both a process and its group."""
 
 
@@ -34,7 +34,7 @@ class Stopped(KeyboardInterrupt):
         self.number = number
 
 
-class Requests:
+class StopRequests:
     """Handles and records the signals that ask this process to stop.
 
     Attributes:
@@ -51,7 +51,7 @@ class Requests:
         self.is_installed = False
         self.at_end: list[Callable[[], None]] = []
         self.status: int | None = None
-        self._is_held = True
+        self._interrupts_disabled = True
         self._interrupted_s = 0.0
 
     def install(self) -> None:
@@ -59,37 +59,37 @@ class Requests:
 
         Signals that were ignored when the process started stay ignored, as nohup and a shell's & require.
         """
-        for number in _ASKING:
+        for number in _STOP_SIGNALS:
             if _signal.getsignal(number) is not _signal.SIG_IGN:
-                _signal.signal(number, self._hear)
+                _signal.signal(number, self._handle_signal)
         self.is_installed = True
-        sys.unraisablehook = self._report
+        sys.unraisablehook = self._report_unraisable
 
     def is_handler(self, handler: object) -> bool:
         """Whether ``handler`` is one of this object's signal handlers."""
         return getattr(handler, "__self__", None) is self
 
-    def let_go(self) -> None:
+    def enable_interrupts(self) -> None:
         """Makes stop signals raise :class:`Stopped` in the main thread from now on.
 
         Raises:
             Stopped: a signal arrived before this call.
         """
-        self._is_held = False
+        self._interrupts_disabled = False
         if self.number:
             self._stop()
 
-    def hold(self) -> None:
+    def disable_interrupts(self) -> None:
         """Keeps signals from raising :class:`Stopped`, once the command's outcome is decided. Idempotent."""
-        self._is_held = True
+        self._interrupts_disabled = True
         if self.number:
             _signal.setitimer(_signal.ITIMER_REAL, 0)
 
-    def _hear(self, number: int, frame: FrameType | None) -> None:
+    def _handle_signal(self, number: int, frame: FrameType | None) -> None:
         """Records a stop signal. The first raises :class:`Stopped` if enabled; a second Ctrl-C kills the process."""
         if number == _signal.SIGINT:
             now = time.monotonic()
-            if self._interrupted_s and now - self._interrupted_s > _SAME_S:
+            if self._interrupted_s and now - self._interrupted_s > _DUPLICATE_SIGINT_S:
                 _signal.signal(number, _signal.SIG_DFL)
                 os.kill(os.getpid(), number)
             self._interrupted_s = self._interrupted_s or now
@@ -100,26 +100,26 @@ class Requests:
         self.count += 1
         is_first = not self.number
         self.number = self.number or number
-        if is_first and not self._is_held:
+        if is_first and not self._interrupts_disabled:
             self._stop()
 
     def _stop(self) -> NoReturn:
         """Raises :class:`Stopped`, and starts a timer that raises it again in case it is swallowed."""
-        _signal.signal(_signal.SIGALRM, self._remind)
-        _signal.setitimer(_signal.ITIMER_REAL, _REMIND_S, _REMIND_S)
+        _signal.signal(_signal.SIGALRM, self._raise_again)
+        _signal.setitimer(_signal.ITIMER_REAL, _RERAISE_INTERVAL_S, _RERAISE_INTERVAL_S)
         raise Stopped(self.number)
 
-    def _remind(self, number: int, frame: FrameType | None) -> None:
+    def _raise_again(self, number: int, frame: FrameType | None) -> None:
         """Handles SIGALRM by raising :class:`Stopped` again, unless the main thread is already unwinding."""
         error = sys.exception()
         while error is not None:
             if isinstance(error, Stopped | GeneratorExit):  # already unwinding; a generator sees GeneratorExit
                 return
             error = error.__context__
-        if not self._is_held:
+        if not self._interrupts_disabled:
             raise Stopped(self.number)
 
-    def _report(self, unraisable: Any) -> None:
+    def _report_unraisable(self, unraisable: Any) -> None:
         """Passes an unraisable exception to Python's default hook, except ``Stopped``, which the timer re-raises."""
         if not isinstance(unraisable.exc_value, Stopped):
             sys.__unraisablehook__(unraisable)

@@ -56,7 +56,7 @@ def bundle_of_file(job_spec: str, data_files: Mapping[str, str] = {}) -> tuple[b
         raise InputError(f"cannot read: {shown(path)}: no such file: name a Python file with a job in it")
     folder, file = os.path.split(os.path.realpath(path))  # modules are next to the real file, not a symlink to it
     file = file if file.endswith(".py") else os.path.basename(path)
-    extra_files = _others(data_files, imported_libraries([os.path.realpath(path)], [folder], of_main=False))
+    extra_files = _non_code_files(data_files, imported_libraries([os.path.realpath(path)], [folder], of_main=False))
     return _zip(folder, {file: read_source(os.fsencode(path)), **extra_files}), file + colon + name
 
 
@@ -76,7 +76,7 @@ def bundle_of_object(job: object, data_files: Mapping[str, str] = {}) -> bytes:
         raise SerializationError(f"the job cannot be pickled: {error}: submit it as a file") from error
     main = getattr(sys.modules["__main__"], "__file__", None)
     folder = os.path.dirname(os.path.realpath(main)) if main and not _is_tool(main) else os.getcwd()
-    extra_files = _others(data_files, imported_libraries([*checks_of_modules()], [folder], of_main=True))
+    extra_files = _non_code_files(data_files, imported_libraries([*checks_of_modules()], [folder], of_main=True))
     return _zip(folder, {OBJECT_FILE.partition(":")[0]: _LOADER, "submitted_object.pickle": pickled, **extra_files})
 
 
@@ -91,10 +91,10 @@ def bundle_of_files(sources: Mapping[str, str]) -> bytes:
         largest = max(sources.values(), key=os.path.getsize)
         problem = f"the files to upload take more than 64 MiB: {shown(largest)} is the largest"
         raise UsageError(f"{problem}: copy the files to the service's machine, and add --on-server (on_server=)")
-    return _packed({name: read_data_file(path) for name, path in sources.items()})
+    return _deterministic_zip({name: read_data_file(path) for name, path in sources.items()})
 
 
-def _others(data_files: Mapping[str, str], libraries: tuple[Library, ...]) -> dict[str, bytes]:
+def _non_code_files(data_files: Mapping[str, str], libraries: tuple[Library, ...]) -> dict[str, bytes]:
     """Returns a bundle's files other than code: data files, and the versions of the libraries that it imports."""
     files = {f"{DATA_FOLDER}/{name}": read_data_file(path) for name, path in data_files.items()}
     return files | ({LIBRARIES_FILE: json.dumps(libraries).encode()} if libraries else {})
@@ -118,10 +118,10 @@ def _zip(folder: str, files: Mapping[str, bytes]) -> bytes:
             f"the code and data files to upload take more than 64 MiB: {shown(folder)}: move the job into its own "
             "directory"
         )
-    return _packed(contents)
+    return _deterministic_zip(contents)
 
 
-def _packed(files: Mapping[str, bytes]) -> bytes:
+def _deterministic_zip(files: Mapping[str, bytes]) -> bytes:
     packed = io.BytesIO()
     # Uncompressed: bundles are small, and this way the service's zip bomb check cannot reject them.
     with zipfile.ZipFile(packed, "w") as archive:

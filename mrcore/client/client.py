@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from mrcore.base.urls import is_url, refuse_folded, unfolded
+from mrcore.base.urls import is_url, refuse_collapsed_url, fspath_or_url
 from mrcore.client.bundle import DATA_FOLDER, OBJECT_FILE, bundle_of_file, bundle_of_object
 from mrcore.client.handle import ServedHandle
 from mrcore.client.requests import Requests
@@ -120,10 +120,10 @@ class Client:
             verb = job
             file = None
             data_files: dict[str, str] = {}
-            bundle, options = self._shipped(files or (), options, on_server=on_server)
+            bundle, options = self._upload_shipped_files(files or (), options, on_server=on_server)
         else:
             data_files = files_of(files)
-            verb, file, bundle = self._code(job, verb, data_files, on_server=on_server)
+            verb, file, bundle = self._upload_code(job, verb, data_files, on_server=on_server)
         if data_files and bundle is None:
             raise UsageError("data files are uploaded with the job's code: submit them with a local JOB.py")
         paths = [inputs] if isinstance(inputs, str | bytes | os.PathLike) else inputs
@@ -146,7 +146,7 @@ class Client:
             [f"{DATA_FOLDER}/{name}" for name in data_files],
         )
         try:
-            body = msgspec.json.encode(submission, enc_hook=unfolded)
+            body = msgspec.json.encode(submission, enc_hook=fspath_or_url)
         except (TypeError, ValueError) as error:
             raise UsageError(
                 f"cannot encode the submission: {error}: use only UTF-8 strings, numbers and lists"
@@ -158,7 +158,7 @@ class Client:
             headers["traceparent"] = f"00-{parent[0]}-{parent[1]}-{parent[2]:02d}"
         return ServedHandle(self._requests, self._requests.send("POST", "jobs", Job, body, headers).id)
 
-    def _code(
+    def _upload_code(
         self, job: object, verb: str, files: Mapping[str, str], *, on_server: bool
     ) -> tuple[str, str | None, str | None]:
         """Uploads the job's code if needed, and returns the submission's verb, file and bundle ID."""
@@ -174,7 +174,7 @@ class Client:
             file = OBJECT_FILE
         return verb, file, self._upload(packed)
 
-    def _shipped(
+    def _upload_shipped_files(
         self, files: Path | Sequence[Path], options: Mapping[str, object], *, on_server: bool
     ) -> tuple[str | None, Mapping[str, object]]:
         """Uploads the files of a Hadoop Streaming job. Returns the bundle ID, and options that refer to those files."""
@@ -197,7 +197,7 @@ class Client:
     def _checked(self, job: object) -> object:
         """Returns the object to pickle, after checking that the service has the same mrcore and Python versions."""
         from mrcore.dataflow.dataset import Dataset
-        from mrcore.dataflow.mapreduce import object_of
+        from mrcore.dataflow.mapreduce import job_instance_of
         from mrcore.version import __version__
 
         versions = self._requests.get("version", dict[str, str])
@@ -207,11 +207,11 @@ class Client:
                 f"the service has {version_text}, so it cannot load a job pickled by this program's versions: submit "
                 "a file, such as JOB.py"
             )
-        return job if isinstance(job, Dataset) else object_of(job)
+        return job if isinstance(job, Dataset) else job_instance_of(job)
 
     def _path(self, user_path: Path) -> str:
         """Returns the path to submit. If the service is local, a relative file path is made absolute."""
-        refuse_folded(path := os.fsdecode(unfolded(user_path)))
+        refuse_collapsed_url(path := os.fsdecode(fspath_or_url(user_path)))
         is_local_file = self._requests.is_local and not path.startswith("cluster:") and not is_url(path)
         return os.path.join(os.getcwd(), path) if is_local_file else path
 

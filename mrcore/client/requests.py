@@ -20,7 +20,7 @@ import msgspec
 from mrcore import errors
 from mrcore.client.links import is_loopback
 from mrcore.errors import AuthenticationError, InputError, MrcoreError, ProtocolError, UsageError, reason, shown
-from mrcore.net.tokens import FILE_VARIABLE, VARIABLE, usual_file
+from mrcore.net.tokens import FILE_VARIABLE, VARIABLE, default_token_file
 from mrcore.service.messages import Problem
 from mrcore.service.state_folder import local_service
 from mrcore.storage.filesystem.secret_files import read_secret
@@ -32,13 +32,13 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 SERVER_VARIABLE = "MRCORE_SERVER"
-SILENCE_S = 330.0
-AGAIN_S = 60.0
-FIRST_S = 3.0
+RESPONSE_TIMEOUT_S = 330.0
+RETRY_TIMEOUT_S = 60.0
+FIRST_CONTACT_TIMEOUT_S = 3.0
 """How long to wait for a response; to retry a service that has responded before; and to retry one that has not."""
 PIECE_BYTES = 1 << 20
 UPLOAD_BYTES = 64 << 10  # no proxy is likely to refuse a smaller body
-_SMALLER = "raise the proxy's limit (client_max_body_size in nginx), or keep fewer files in the job's directory"
+_UPLOAD_REMEDY = "raise the proxy's limit (client_max_body_size in nginx), or keep fewer files in the job's directory"
 _CLOSED = (ConnectionError, ssl.SSLEOFError)
 _TOKEN = re.compile(rb"^\s*(mrcore-api-[A-Za-z0-9_-]{43})\s*(?:#.*)?$", re.MULTILINE)
 _LOST = (OSError, http.client.HTTPException)
@@ -73,13 +73,13 @@ class Requests:
             )
         self.url = url.rstrip("/")
         self._scheme, self._host, self._port, self._base = _parts(self.url)
-        self.is_local = local is not None and _same_place(local[0], self.url)
+        self.is_local = local is not None and _is_same_url(local[0], self.url)
         self._token = _token(token_file, local[1] if local and self.is_local else "")
         try:
             self._tls = ssl.create_default_context(cafile=ca_file) if self._scheme == "https" else None
         except OSError as error:
             raise InputError(f"cannot use {shown(ca_file or '')}: {reason(error)}: name a PEM file") from error
-        self._patience_s = FIRST_S
+        self._retry_timeout_s = FIRST_CONTACT_TIMEOUT_S
 
     def get(self, path: str, kind: type[T], **query: object) -> T:
         """Sends a GET request and returns the response decoded as ``kind``. Omits query parameters that are None."""
@@ -95,7 +95,7 @@ class Requests:
             MrcoreError: the service refuses it, or cannot be reached.
         """
         for _ in self._tries():
-            with self._lost_is_noted(), self._open(method, path, body, headers) as response:
+            with self._catch_retryable_errors(), self._open(method, path, body, headers) as response:
                 data = response.read()
                 break
         try:
@@ -111,7 +111,7 @@ class Requests:
             for _ in self._tries():
                 headers = {"Range": f"bytes={received}-", "If-Range": etag} if received else {}
                 received_before = received
-                with self._lost_is_noted(), self._open("GET", path, None, headers) as response:
+                with self._catch_retryable_errors(), self._open("GET", path, None, headers) as response:
                     if received and response.status != 206:
                         raise InputError(f"the file changed while it was read: {self.url}: {path}: read it again")
                     etag = response.getheader("ETag", '""')
@@ -130,7 +130,7 @@ class Requests:
             for _ in self._tries():
                 kind = ""
                 has_received = False
-                with self._lost_is_noted(), self._open("GET", path, None, {}) as response:
+                with self._catch_retryable_errors(), self._open("GET", path, None, {}) as response:
                     for line in _lines(response, deadline):
                         name, _, value = line.rstrip(b"\r\n").partition(b": ")
                         kind = value.decode(errors="replace") if name == b"event" else kind
@@ -149,13 +149,13 @@ class Requests:
         deadline = None
         while True:
             yield
-            deadline = time.monotonic() + self._patience_s if deadline is None else deadline
+            deadline = time.monotonic() + self._retry_timeout_s if deadline is None else deadline
             if time.monotonic() >= deadline:
                 raise self._last_error
             time.sleep(pause_s := min(1.0, 2 * pause_s))
 
     @contextlib.contextmanager
-    def _lost_is_noted(self) -> Iterator[None]:
+    def _catch_retryable_errors(self) -> Iterator[None]:
         """Suppresses a retryable error, and saves it for :meth:`_tries` to raise if all tries fail."""
         self._last_error = MrcoreError(f"truncated response: {self.url}: try again")
         try:
@@ -163,7 +163,7 @@ class Requests:
         except ssl.SSLCertVerificationError as error:
             remedy = "name its certificate in $SSL_CERT_FILE, or as ca_file"
             raise AuthenticationError(f"cannot trust {self.url}: {error.verify_message}: {remedy}") from error
-        except _Busy as busy:
+        except _RetryableError as busy:
             self._last_error = MrcoreError(str(busy))
             self._last_error.exit_code = busy.exit_code
         except _LOST as error:
@@ -183,7 +183,7 @@ class Requests:
         )
         with contextlib.closing(connection):
             connection.connect()
-            connection.sock.settimeout(SILENCE_S)
+            connection.sock.settimeout(RESPONSE_TIMEOUT_S)
             sock = connection.sock
             size = len(body or b"")
             all_headers = {"Authorization": f"Bearer {self._token}", **headers}
@@ -196,13 +196,13 @@ class Requests:
                 if size < UPLOAD_BYTES:
                     raise
                 problem = f"the connection was closed during an upload of {size:,} bytes: {self.url}"
-                raise _Busy(
-                    f"{problem}: the service has stopped, or a proxy refuses that size: {_SMALLER}", 7
+                raise _RetryableError(
+                    f"{problem}: the service has stopped, or a proxy refuses that size: {_UPLOAD_REMEDY}", 7
                 ) from error
             with response:
                 if response.status >= 300:
                     raise self._error_of(response, size)
-                self._patience_s = AGAIN_S
+                self._retry_timeout_s = RETRY_TIMEOUT_S
                 response.line = sock  # type: ignore[attr-defined]
                 yield response
 
@@ -212,11 +212,11 @@ class Requests:
         except (msgspec.MsgspecError, ValueError, *_LOST):
             return _proxy_error(self.url, response, size)
         if problem.status == 503 or (problem.code == "rate" and response.getheader("Retry-After") == "1"):
-            return _Busy(shown(problem.detail))
+            return _RetryableError(shown(problem.detail))
         return _KINDS.get(problem.code, _KINDS.get(problem.status, MrcoreError))(shown(problem.detail))
 
 
-class _Busy(Exception):
+class _RetryableError(Exception):
     """A temporary failure of the service or a proxy. ``exit_code`` is used for the final error if all tries fail."""
 
     def __init__(self, text: str, exit_code: int = 1) -> None:
@@ -229,13 +229,15 @@ def _proxy_error(url: str, response: http.client.HTTPResponse, size: int) -> Exc
     status = response.status
     where = f"{url}: status {status}"
     if status == 413:
-        return UsageError(f"an upload of {size:,} bytes is too large for a proxy: {where}: {_SMALLER}")
+        return UsageError(f"an upload of {size:,} bytes is too large for a proxy: {where}: {_UPLOAD_REMEDY}")
     if status in (502, 503):
-        return _Busy(f"a proxy cannot reach the service: {where}: check whether 'mrcore serve' runs behind it", 7)
+        return _RetryableError(
+            f"a proxy cannot reach the service: {where}: check whether 'mrcore serve' runs behind it", 7
+        )
     if status in (408, 504):
-        return _Busy(f"a proxy timed out: {where}: check the service, or raise the proxy's timeout", 7)
+        return _RetryableError(f"a proxy timed out: {where}: check the service, or raise the proxy's timeout", 7)
     if status == 429:
-        return _Busy(f"a proxy limits the rate of requests: {where}: try again later")
+        return _RetryableError(f"a proxy limits the rate of requests: {where}: try again later")
     if status in (401, 403, 407):
         return AuthenticationError(f"a proxy refuses access: {where}: ask its admin to forward requests with a token")
     if status < 400 and (target := response.getheader("Location", "").partition("?")[0]):
@@ -279,7 +281,7 @@ def _parts(url: str) -> tuple[str, str, int | None, str]:
     return scheme, host, port, parts.path
 
 
-def _same_place(local_url: str, url: str) -> bool:
+def _is_same_url(local_url: str, url: str) -> bool:
     """Returns whether two URLs are equal, treating ``localhost`` and ``127.0.0.1`` as the same host."""
     return url in (
         local_url,
@@ -295,7 +297,7 @@ def _token(file: bytes | None, owner_token: str) -> str:
     """
     explicit_file = file or os.fsencode(os.environ.get(FILE_VARIABLE, ""))
     value = b"" if explicit_file else os.fsencode(os.environ.get(VARIABLE, ""))
-    path = explicit_file or usual_file()
+    path = explicit_file or default_token_file()
     if owner_token and not explicit_file and not value:
         return owner_token
     match = _TOKEN.search(value or (read_secret(path) if explicit_file or os.path.lexists(path) else b""))

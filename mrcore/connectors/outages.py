@@ -43,7 +43,7 @@ class Outages:
     """
 
     def __init__(self, patience_s: float = math.inf) -> None:
-        self._patience_s = patience_s
+        self._timeout_s = patience_s
         self._give_up_s = math.inf
         self._giving_up_count = 0  # the number of active giving_up() blocks
         self._lock = threading.Lock()
@@ -56,7 +56,7 @@ class Outages:
         """Ends current and future retries after a few seconds, because the stream is stopping. Thread-safe."""
         self._give_up_s = min(self._give_up_s, time.monotonic() + STOPPING_S)
 
-    def renew_patience(self) -> None:
+    def extend_stop_deadline(self) -> None:
         """Restarts the retry deadline of a stopping stream after a successful commit, since one more commit follows."""
         if self._give_up_s < math.inf:
             self._give_up_s = time.monotonic() + STOPPING_S
@@ -109,7 +109,7 @@ class Outages:
         Raises:
             Unavailable: the timeout has expired.
         """
-        until_s = time.monotonic() + min(patience_s, self._patience_s)
+        until_s = time.monotonic() + min(patience_s, self._timeout_s)
         pause_s = FIRST_PAUSE_S
         while True:
             try:
@@ -117,16 +117,16 @@ class Outages:
             except Unavailable as error:
                 if self.has_given_up or time.monotonic() >= until_s:
                     raise
-                self.note_down(name, error)
+                self.record_failure(name, error)
             else:
-                self.note_up(name)
+                self.record_success(name)
                 return result
             if (check := stop_checks.get(threading.get_ident())) is not None:
                 check()
             time.sleep(pause_s)
             pause_s = min(2 * pause_s, PAUSE_MAX_S)
 
-    def note_down(self, name: str, error: MrcoreError) -> None:
+    def record_failure(self, name: str, error: MrcoreError) -> None:
         """Records a failed attempt, and periodically notifies the user while the outage lasts."""
         now_s = time.monotonic()
         with self._lock:
@@ -138,7 +138,7 @@ class Outages:
             self._noted_s[name] = now_s
             note(f"waiting for {name}: {error}")
 
-    def note_up(self, name: str) -> None:
+    def record_success(self, name: str) -> None:
         """Records a successful attempt. If the user was notified of an outage, reports the recovery."""
         with self._lock:
             if name not in self.current:

@@ -30,7 +30,7 @@ class Halted(Exception):
     """A read has stopped before a row that may not be skipped; see :mod:`mrcore.streaming.worker.bad_rows`."""
 
 
-class EnumeratorPlace(NamedTuple):
+class EnumeratorContext(NamedTuple):
     """The context that a stream passes to a partition enumerator.
 
     Attributes:
@@ -44,7 +44,7 @@ class EnumeratorPlace(NamedTuple):
     is_first_start: bool = False
 
 
-class WorkerPlace(NamedTuple):
+class OpenerContext(NamedTuple):
     """The context that a worker passes to a partition opener.
 
     Attributes:
@@ -53,8 +53,8 @@ class WorkerPlace(NamedTuple):
         memory: the worker's memory budget in bytes.
         source_count: the number of sources that share this budget.
         is_remote: whether the enumerator is in another process.
-        tell: sends a message to :meth:`PartitionEnumerator.take`. If its second argument is true, it waits for the
-            reply.
+        tell: sends a message to :meth:`PartitionEnumerator.on_worker_message`. If its second argument is true, it waits
+            for the reply.
         check: raises if a reader must stop waiting.
         skip: decides whether to skip a malformed row; see
             :meth:`mrcore.streaming.worker.bad_rows.BadRows.skip_unreadable`.
@@ -78,23 +78,24 @@ class PartitionEnumerator:
         return -1
 
     def clear(self) -> bool:
-        """Clears the pending events of :meth:`fileno`. Returns whether :meth:`look` may find new partitions."""
+        """Clears the pending events of :meth:`fileno`. Returns whether :meth:`discover` may find new partitions."""
         return False
 
-    def look(self, now_s: float) -> Sequence[str]:
+    def discover(self, now_s: float) -> Sequence[str]:
         """Returns the names of the partitions that were found since the last call."""
         raise NotImplementedError
 
     def hand_over(self, name: str, send: Callable[[Any], None], *, is_remote: bool) -> Any:
-        """Returns the handle with which a worker opens a partition found by :meth:`look` or by an earlier run.
+        """Returns the handle with which a worker opens a partition found by :meth:`discover` or by an earlier run.
 
         Args:
-            send: sends a message to :meth:`PartitionOpener.hear` in the worker that receives the partition.
+            send: sends a message to :meth:`PartitionOpener.on_enumerator_message` in the worker that receives the
+                partition.
             is_remote: whether the handle and the messages are pickled for another process.
         """
         raise NotImplementedError
 
-    def take(self, worker: int, note: Any) -> bool:
+    def on_worker_message(self, worker: int, note: Any) -> bool:
         """Handles a message from a worker. Returns the reply if the message is a request."""
         return True
 
@@ -137,7 +138,7 @@ class PartitionEnumerator:
     def release(self, snapshot: Snapshot) -> None:
         """Records that input before a checkpoint will never be reread. Thread-safe, and allowed after closing."""
 
-    def forget(self, cuts: Sequence[PartitionCut]) -> None:
+    def on_drained(self, cuts: Sequence[PartitionCut]) -> None:
         """Records that the stream was drained at the given positions."""
 
     def close(self) -> None:
@@ -158,7 +159,7 @@ class PartitionOpener:
         """
         raise NotImplementedError
 
-    def hear(self, message: Any) -> None:
+    def on_enumerator_message(self, message: Any) -> None:
         """Handles a message from the enumerator."""
 
     def fileno(self) -> int:
@@ -171,7 +172,7 @@ class PartitionOpener:
     def clear(self) -> None:
         """Clears the pending events of :meth:`fileno`."""
 
-    def rest(self) -> None:
+    def on_pause(self) -> None:
         """Does periodic housekeeping. The worker calls it at the end of each epoch, and when it has nothing to read."""
 
     def close(self) -> None:
@@ -213,7 +214,7 @@ class PartitionReader(Generic[B]):
         self.jumps: list[tuple[bytes, int]] = []
         self.is_finished = False
         self.is_at_end = False
-        self._taken = 0
+        self._bytes_read = 0
 
     def read(self, now_s: float) -> Iterator[B]:
         """Yields the batches of one read, each valid until the next is requested.
@@ -234,8 +235,8 @@ class PartitionReader(Generic[B]):
 
     def take_size(self) -> int:
         """Returns the number of bytes read since the last call, counted after decompression."""
-        size = self._taken
-        self._taken = 0
+        size = self._bytes_read
+        self._bytes_read = 0
         return size
 
     @property

@@ -194,33 +194,33 @@ class _RowTexts:
     def _rewind(self) -> None:
         self._pieces = self._rows.letter_texts()
         # The first row index and the byte offset of each block read so far, and of the next block.
-        self._firsts = [0]
+        self._first_rows = [0]
         self._offsets = [0]
         self._lines: list[bytes] = []
-        self._number = -1  # the block that self._lines came from
+        self._block_number = -1  # the block that self._lines came from
 
     def read(self, index: int) -> bytes:
         """Returns the text of the row with the given index."""
         with writing(self._folder):
-            if self._copy is None and index < self._firsts[self._number]:
+            if self._copy is None and index < self._first_rows[self._block_number]:
                 import tempfile
 
                 self._copy = tempfile.TemporaryFile(dir=self._folder)  # noqa: SIM115 - see close()
                 self._rewind()
-            while index >= self._firsts[-1]:
+            while index >= self._first_rows[-1]:
                 piece = next(self._pieces)
-                self._firsts.append(self._firsts[-1] + piece.count(b"\n"))
+                self._first_rows.append(self._first_rows[-1] + piece.count(b"\n"))
                 self._offsets.append(self._offsets[-1] + len(piece))
                 if self._copy is not None:
                     self._copy.write(piece)
-            if (number := bisect.bisect_right(self._firsts, index) - 1) != self._number:
+            if (number := bisect.bisect_right(self._first_rows, index) - 1) != self._block_number:
                 if self._copy is not None:
                     self._copy.flush()
                     offset = self._offsets[number]
                     piece = os.pread(self._copy.fileno(), self._offsets[number + 1] - offset, offset)
                 self._lines = piece.split(b"\n")
-                self._number = number
-        return self._lines[index - self._firsts[number]]
+                self._block_number = number
+        return self._lines[index - self._first_rows[number]]
 
     def close(self) -> None:
         if self._copy is not None:

@@ -12,7 +12,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from mrcore.connectors.partitions import EnumeratorPlace, PartitionEnumerator, PartitionOpener, WorkerPlace
+    from mrcore.connectors.partitions import EnumeratorContext, PartitionEnumerator, PartitionOpener, OpenerContext
     from mrcore.connectors.source_reader import SourcePartition, SourceReader
 
 
@@ -102,7 +102,7 @@ class StreamSource:
         """The URLs that the source reads. Each partition's name, with ``prefix``, equals or lies below one of them."""
         return (f"source://{self.name}",)
 
-    def open_enumerator(self, place: EnumeratorPlace) -> PartitionEnumerator:
+    def open_enumerator(self, place: EnumeratorContext) -> PartitionEnumerator:
         """Returns the enumerator that discovers the partitions.
 
         A source without offsets overrides this method and :meth:`open_partitions`.
@@ -111,7 +111,7 @@ class StreamSource:
 
         return MessageEnumerator(self, place)
 
-    def open_partitions(self, place: WorkerPlace) -> PartitionOpener:
+    def open_partitions(self, place: OpenerContext) -> PartitionOpener:
         """Returns the opener with which one worker reads the rows of its partitions."""
         from mrcore.connectors.messages.partition import MessagePartitions
 

@@ -200,7 +200,7 @@ def _host_and_key(url: bytes) -> tuple[bytes, bytes]:
     return host, host.removeprefix(b"www.") + parts["rest"].rstrip().removesuffix(b"/")
 
 
-def by_lists(scan: Scan, number: int, step: Block) -> Callable[[], None]:
+def blocklist_filter(scan: Scan, number: int, step: Block) -> Callable[[], None]:
     """Returns a function that rejects the documents of the current batch whose URL or domain is blocked."""
     hashes = memoryview(scan.task.mapped(f"hashes {number}"))[HEAD_SIZE:].cast("Q")
 

@@ -67,21 +67,21 @@ def classify_step(
     column = name_of("column", column, is_optional=True)
     if not column and not requested_labels and min_probability is None:  # else the step would have no effect
         column = DEFAULT_COLUMN
-    name, path = _located(model)
-    with _checked(path):
-        fasttext_model = _opened(path)
+    name, path = _locate_model(model)
+    with _model_errors(path):
+        fasttext_model = _open_model(path)
         fasttext_model.check_weights()
         fasttext_model.prepare(0, False)
     labels = _labels_of(fasttext_model)
-    keep_labels = tuple(sorted({_known(name, labels, requested) for requested in requested_labels}))
-    scored_label = "" if label is None else _known(name, labels, label)
+    keep_labels = tuple(sorted({_validate_label(name, labels, requested) for requested in requested_labels}))
+    scored_label = "" if label is None else _validate_label(name, labels, label)
     memory = fasttext_model.index_bytes + CACHE_BYTES
     return Classify(
         name, path, file_digest(path), memory, field_of(field), keep_labels, min_probability, scored_label, column
     )
 
 
-def _located(model: object) -> tuple[str, str]:
+def _locate_model(model: object) -> tuple[str, str]:
     """Returns a model's name for reports and its absolute path, downloading it from the Hub if needed."""
     if not isinstance(model, str | bytes | os.PathLike) or not (name := os.fsdecode(model)):
         raise UsageError(f"the model must be a fastText file or a name on the Hugging Face Hub, got {model!r}")
@@ -98,7 +98,7 @@ def _located(model: object) -> tuple[str, str]:
 
 
 @contextlib.contextmanager
-def _checked(path: str | bytes) -> Iterator[None]:
+def _model_errors(path: str | bytes) -> Iterator[None]:
     """Converts a ModelError in the body into an InputError that names the model file."""
     try:
         yield
@@ -107,7 +107,7 @@ def _checked(path: str | bytes) -> Iterator[None]:
         raise InputError(f"cannot use the model: {shown(os.fsencode(path))}: {error}: {remedy}") from None
 
 
-def _opened(path: str | bytes) -> Model:
+def _open_model(path: str | bytes) -> Model:
     with reading(os.fsencode(path)), open(path, "rb") as file:
         return Model(map_read_only(file.fileno()) if os.fstat(file.fileno()).st_size else b"")
 
@@ -116,7 +116,7 @@ def _labels_of(model: Model) -> list[str]:
     return [label.decode(errors="replace").removeprefix(_PREFIX) for label in model.labels()]
 
 
-def _known(model: str, labels: Sequence[str], requested: object) -> str:
+def _validate_label(model: str, labels: Sequence[str], requested: object) -> str:
     """Returns a label without its ``__label__`` prefix, or raises UsageError if the model lacks it."""
     label = str(requested).strip().removeprefix(_PREFIX)
     if label not in labels:
@@ -137,8 +137,8 @@ def predict(scan: Scan) -> None:
     step: Classify = task.step
 
     def load() -> Model:
-        with _checked(step.path):
-            model = _opened(task.env.file(task.reads["model"][0][0]))
+        with _model_errors(step.path):
+            model = _open_model(task.env.file(task.reads["model"][0][0]))
         model.prepare(CACHE_BYTES, model.decoded_bytes <= task.memory // 4)
         return model
 
@@ -151,7 +151,7 @@ def predict(scan: Scan) -> None:
         send_predictions(scan.batch, task.writer, OWN, model.predict_batch(scan.batch, label_index), labels_json)
 
 
-def by_predictions(scan: Scan, number: int, step: Classify) -> Callable[[], None]:
+def prediction_filter(scan: Scan, number: int, step: Classify) -> Callable[[], None]:
     """Returns a function that filters the current batch by its stored predictions, and adds them as columns."""
     batch = scan.batch
     records = scan.task.records(f"predictions {number}")

@@ -60,16 +60,16 @@ def files_of_stage(job: CorpusJob, reads: Sequence[Documents], splits: Sequence[
         for read, read_splits in zip(reads, splits, strict=True)
     ]
     if isinstance(job.shuffle, Mix):
-        return [_mixed(sources, job.shuffle.sources)]
+        return [_concatenate_sources(sources, job.shuffle.sources)]
     corpus = sources[0]
     if job.extracts == "files":
-        corpus = _grouped(corpus, job.form)
+        corpus = _group_files_by_task(corpus, job.form)
     elif job.extracted and not job.extracts:  # the previous stage prefixed each name with a number
         corpus = corpus._replace(names=[name.partition("/")[2] for name in corpus.names])
     return [corpus, *sources[1:]]
 
 
-def note_doubtful_files(kind: str, files: CorpusFiles) -> None:
+def warn_about_suspicious_files(kind: str, files: CorpusFiles) -> None:
     """Warns about empty WARC files, which failed downloads leave, or about whole-file documents with the same ID."""
     if kind == "warc":
         empty = [source.path for source in files.splits.inputs if source.size == 0]
@@ -85,7 +85,7 @@ def note_doubtful_files(kind: str, files: CorpusFiles) -> None:
             )
 
 
-def _grouped(files: CorpusFiles, form: RowForm) -> CorpusFiles:
+def _group_files_by_task(files: CorpusFiles, form: RowForm) -> CorpusFiles:
     """Presents each task's whole-file documents as one virtual input, keeping the file names as document IDs."""
     remaining = iter(files.names)
     tasks = files.splits.tasks
@@ -95,7 +95,7 @@ def _grouped(files: CorpusFiles, form: RowForm) -> CorpusFiles:
     return files._replace(splits=files.splits._replace(inputs=inputs), names=names, ids=ids)
 
 
-def _mixed(sources: Sequence[CorpusFiles], source_names: Sequence[str]) -> CorpusFiles:
+def _concatenate_sources(sources: Sequence[CorpusFiles], source_names: Sequence[str]) -> CorpusFiles:
     """Returns the files of all sources of a mix as one list, renumbered and prefixed with their source's name."""
     inputs: list[Input] = []
     tasks = []

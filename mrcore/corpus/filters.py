@@ -38,9 +38,9 @@ def filter_of(scan: Scan, number: int, step: Filter) -> Callable[[], None]:
 
             return removed_pages(scan) if step.kind == "warc" else lambda: None
         case steps.Classify():
-            from mrcore.corpus.classifier import by_predictions
+            from mrcore.corpus.classifier import prediction_filter
 
-            return by_predictions(scan, number, step)
+            return prediction_filter(scan, number, step)
         case steps.Score():
             from mrcore.corpus.scoring import by_scores
 
@@ -50,16 +50,16 @@ def filter_of(scan: Scan, number: int, step: Filter) -> Callable[[], None]:
 
             return NewTexts(scan, number, step).apply
         case steps.Block():
-            from mrcore.corpus.blocklist import by_lists
+            from mrcore.corpus.blocklist import blocklist_filter
 
-            return by_lists(scan, number, step)
+            return blocklist_filter(scan, number, step)
         case steps.Mask():
             from mrcore.corpus.masking import masking
 
             return masking(scan, step)
 
 
-def added_in(step: Where, earlier: Sequence[Filter]) -> list[str]:
+def model_columns_read_by(step: Where, earlier: Sequence[Filter]) -> list[str]:
     """Returns the columns of a condition that come from earlier models, including nested ones, and not from files."""
     models = [model for model in earlier if isinstance(model, steps.Classify | steps.Score)]
     added_prefixes = tuple([f"{name}." for model in models for name, _ in model.new_columns])
@@ -81,7 +81,7 @@ def _verdicts(scan: Scan, number: int, step: Dedup | Decontaminate) -> Callable[
     reason_prefixes = [b',"rule":"duplicate","kept":']
     hashes = step.bands * step.rows
     if step.near:
-        limit = step.near if step.least else None
+        limit = step.near if step.min_equal_hashes else None
         similarities = [round(equal / hashes, 4) for equal in range(hashes + 1)]
         reason_prefixes = [
             _members(rule="near_duplicate", value=similarity, limit=limit) + b',"kept":' for similarity in similarities
@@ -152,7 +152,7 @@ class _Where:
 
         self._scan = scan
         self._holds = Condition(step.condition)
-        self._added = added_in(step, earlier)
+        self._added = model_columns_read_by(step, earlier)
         # Take a field that an earlier step changed from the batch, as the file has its old text. There is at most one.
         rewritten = {getattr(other, "field", "") for other in earlier if other.rewrites}
         self._rewritten = next((column.name for column in step.reads if column.name in rewritten), None)

@@ -15,7 +15,7 @@ from mrcore.corpus.task import summary_of
 from mrcore.engine.spec import NO_DOCUMENT, Span
 from mrcore.formats.row_form import Columnar
 from mrcore.runtime.stages.intermediate_files import concatenate
-from mrcore.runtime.stages.left_parts import LeftPart
+from mrcore.runtime.stages.left_parts import MaterializedPart
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -68,7 +68,7 @@ class IntermediateOutput:
             if piece_of is not None and isinstance(self._job.form, Columnar):
                 self._unjoined.add(number)
 
-    def finish(self, join_tables: Callable[[dict[int, list[bytes]]], Sequence[TaskResult]]) -> list[LeftPart]:
+    def finish(self, join_tables: Callable[[dict[int, list[bytes]]], Sequence[TaskResult]]) -> list[MaterializedPart]:
         """Assembles the pieces into whole files, and returns these with their names.
 
         Args:
@@ -89,4 +89,7 @@ class IntermediateOutput:
                 to_copy[number] = pieces
         copies = concatenate(self._steps, self._index, list(to_copy.values()))
         files |= {number: (copy.output, copy.bytes_out) for number, copy in zip(to_copy, copies, strict=True)}
-        return [LeftPart(path, size, size, name=self._names[number]) for number, (path, size) in sorted(files.items())]
+        return [
+            MaterializedPart(path, size, size, name=self._names[number])
+            for number, (path, size) in sorted(files.items())
+        ]

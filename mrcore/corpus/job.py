@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 FRAME = MIB
 TASKS_MAX = 1 << 16  # each task needs its own partition for the verdicts on its documents
 # The minimum memory of a task.
-TASK_LEAST = 16 * MIB
+TASK_MEMORY_MIN = 16 * MIB
 EXTRACTION_BYTES = {"warc": 48 * MIB}  # memory for the HTML parser and the tree of a typical page
 READERS = {"warc": "read_warc", "files": "read_documents"}  # the reader's API name, by kind of extraction
 

@@ -89,7 +89,7 @@ class _PieceReader:
         for kind, payload in read_frames(path):
             match kind:
                 case Kind.RANGES:
-                    yield self._gather(path, payload)
+                    yield self._read_ranges(path, payload)
                 case Kind.REMOVALS:
                     self._write_removals(payload)
                 case Kind.SUMMARY:
@@ -101,7 +101,7 @@ class _PieceReader:
                     yield payload
             self._task.env.progress(0)
 
-    def _gather(self, path: bytes, payload: bytes) -> memoryview:
+    def _read_ranges(self, path: bytes, payload: bytes) -> memoryview:
         """Returns the input lines that the payload of a RANGES frame refers to."""
         from mrcore.kernels.corpus.line_ranges import compact
 
@@ -151,10 +151,10 @@ def join_removals(task: Task) -> None:
         blocks = _staged_blocks(lists, read_ahead_bytes(task.memory))
     else:
         blocks = local_blocks([checked_path(name, size, task.env) for name, size in lists])
-    task.found["records_out"] = 0
+    task.result_fields["records_out"] = 0
     for lines, count in removed_lines(blocks, task.places()):
         task.output.write(lines)
-        task.found["records_out"] += count
+        task.result_fields["records_out"] += count
         task.env.progress(0)
 
 
@@ -180,7 +180,7 @@ def _staged_blocks(lists: Sequence[tuple[bytes, int]], window: int) -> Iterator[
     """Yields the contents of uploaded removal lists, given as (URL, size), reading up to ``window`` bytes ahead."""
     from mrcore.storage.stores import access
     from mrcore.storage.stores.object_reader import open_file
-    from mrcore.storage.stores.read_ahead import expecting
+    from mrcore.storage.stores.read_ahead import prefetching
     from mrcore.storage.stores.request_threads import in_parallel
 
     objects = []
@@ -189,7 +189,7 @@ def _staged_blocks(lists: Sequence[tuple[bytes, int]], window: int) -> Iterator[
             raise InputError(f"an uploaded list of removals is missing or has changed: {shown(url)}: run the job again")
         objects.append(staged)
         yield b""  # lets the task report progress
-    with expecting([[(staged, 0, staged.size)] for staged in objects], window):
+    with prefetching([[(staged, 0, staged.size)] for staged in objects], window):
         for staged in objects:
             with open_file(staged) as file:
                 while block := file.read(_REMOVALS_BYTES):

@@ -131,7 +131,7 @@ def _strings_in(value: Any, name: str) -> Iterator[str]:
         yield from _strings_in(inner, f"{name}.{key}")
 
 
-def other_field(name: str, available: Sequence[str], option: str) -> str:
+def missing_field_hint(name: str, available: Sequence[str], option: str) -> str:
     """Returns the advice that ends an error message about a missing text field."""
     available_text = f": it has {shown(', '.join(available[:12]))}" if available else ""
     return did_you_mean(name, available, f"name the text with --{option} ({option.replace('-', '_')}=){available_text}")

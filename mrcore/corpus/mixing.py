@@ -116,7 +116,7 @@ def count_tokens(scan: Scan) -> None:
                 counts["tokens"] = counts.get("tokens", 0) + tokens
 
 
-def fill_rest(task: Task) -> None:
+def select_partial_epoch(task: Task) -> None:
     """Runs the task that selects the documents of one source's partial epoch.
 
     The result's ``sizes`` are the exclusive cutoff hash and the numbers of selected documents and tokens.
@@ -132,7 +132,7 @@ def fill_rest(task: Task) -> None:
         cutoff_hash = int.from_bytes(key) + 1
         documents += 1
         tokens += COUNT.unpack(length)[0]
-    task.found["sizes"] = (cutoff_hash, documents, tokens)
+    task.result_fields["sizes"] = (cutoff_hash, documents, tokens)
 
 
 def _plan_of_source(scan: Scan) -> tuple[int, int]:
@@ -149,12 +149,12 @@ def by_epochs(scan: Scan, step: Mix) -> Callable[[], None]:
     def apply() -> None:
         receive_counts()
         if not whole_epochs:
-            _remove_from(scan, step, cutoff_hash)
+            _remove_past_cutoff(scan, step, cutoff_hash)
 
     return apply
 
 
-def _remove_from(scan: Scan, step: Mix, cutoff_hash: int) -> None:
+def _remove_past_cutoff(scan: Scan, step: Mix, cutoff_hash: int) -> None:
     """Removes the documents of the batch whose hash is at or above the cutoff."""
     reasons = scan.batch.reasons
     for index, key in enumerate(_hashes(scan, step)):
@@ -171,7 +171,7 @@ def scatter_epochs(scan: Scan) -> None:
         encoded = [record and record[COUNT.size :] for record in scan.counted]
         for epoch in range(whole_epochs + 1):
             if epoch == whole_epochs:
-                _remove_from(scan, step, cutoff_hash)
+                _remove_past_cutoff(scan, step, cutoff_hash)
             if isinstance(scan.task.job.end, Tokenize):
                 scatter_ids(scan, encoded, epoch)
             else:

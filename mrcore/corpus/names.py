@@ -7,7 +7,7 @@ import re
 
 from mrcore.base.urls import is_url
 from mrcore.errors import OutputExistsError, shown
-from mrcore.formats.codecs.compressed import READABLE, has_packed_name, kind_of
+from mrcore.formats.codecs.compressed import READABLE, has_compressed_suffix, kind_of
 from mrcore.formats.codecs.compression import ENDINGS
 from mrcore.formats.discovery.inputs import OUTPUT_EXTRAS
 from mrcore.formats.discovery.paths import PIPE_COPY
@@ -61,12 +61,14 @@ def with_compression(name: str, source: Input, compression: str) -> str:
     """Returns an input's name with its compression suffix changed to match the output's codec."""
     if compression == (kind if (kind := kind_of(source.packing)) in READABLE else ""):
         return name
-    return (os.path.splitext(name)[0] if has_packed_name(os.fsencode(name)) else name) + ENDINGS.get(compression, "")
+    return (os.path.splitext(name)[0] if has_compressed_suffix(os.fsencode(name)) else name) + ENDINGS.get(
+        compression, ""
+    )
 
 
 def extracted_name(name: str, compression: str) -> str:
     """Returns the name of the JSON lines file extracted from a file, such as ``a.jsonl.gz`` for ``a.warc.wet.gz``."""
-    stem = os.path.splitext(name)[0] if has_packed_name(os.fsencode(name)) else name
+    stem = os.path.splitext(name)[0] if has_compressed_suffix(os.fsencode(name)) else name
     stem = re.sub(r"(?i)(?<=[^/])(\.warc|\.wet|\.warc\.wet|\.jsonl)$", "", stem)
     return f"{stem}.jsonl{ENDINGS.get(compression, '')}"
 

@@ -16,7 +16,7 @@ from mrcore.corpus.job import READERS, CorpusJob
 from mrcore.engine.expr.expressions import columns_in
 from mrcore.engine.operators.row_spec import Sampling
 from mrcore.errors import UsageError
-from mrcore.formats.discovery.paths import INTERMEDIATE, like, messages_of, options_of, table_paths
+from mrcore.formats.discovery.paths import INTERMEDIATE, with_options_of, messages_of, options_of, table_paths
 from mrcore.formats.row_form import Arrow, Column, JsonLines, Parquet, TextLines
 from mrcore.plan import nodes
 from mrcore.plan.physical.outputs import Elements, Records
@@ -55,7 +55,7 @@ def cut_at_corpus_steps(plan: nodes.Node) -> Subplans:
     Raises:
         UsageError: the steps cannot follow each other, or do not fit the format.
     """
-    builder = _Cutter()
+    builder = _SubplanBuilder()
     if not isinstance(plan, nodes.CorpusEnd):
         return Subplans(builder.without_corpus_steps(plan), builder.writers)
     chain, sources = _chain_of(plan.input, plan.step)
@@ -67,7 +67,7 @@ def cut_at_corpus_steps(plan: nodes.Node) -> Subplans:
 corpus_graph = cut_at_corpus_steps  # its name in the pickled plans of mrcore 0.10.0
 
 
-class _Cutter:
+class _SubplanBuilder:
     """Replaces plan nodes with scans of intermediate files, and collects the subplans that write those files."""
 
     def __init__(self) -> None:
@@ -89,7 +89,7 @@ class _Cutter:
             if _ends_chain(node):
                 replaced[node.digest] = self._elements_of(node)
             else:
-                replaced[node.digest] = node.reading(tuple([replaced[child.digest] for child in node.inputs]))
+                replaced[node.digest] = node.with_inputs(tuple([replaced[child.digest] for child in node.inputs]))
         return replaced[plan.digest]
 
     def _elements_of(self, node: nodes.Node) -> nodes.Node:
@@ -108,7 +108,7 @@ class _Cutter:
         if isinstance(node, nodes.Table | nodes.Scan) and _passes_through(node):
             return node
         if node.digest not in self._scans:
-            self._scans[node.digest] = self._output_of(node) if _ends_chain(node) else self._stored(node)
+            self._scans[node.digest] = self._output_of(node) if _ends_chain(node) else self._materialize(node)
         return self._scans[node.digest]
 
     def _output_of(self, last: nodes.Node) -> Files:
@@ -120,7 +120,7 @@ class _Cutter:
         tables = [corpus for corpus in corpora if isinstance(corpus, nodes.Table)]
         if is_shuffle and any(column.in_path for table in tables for column in table.columns):
             # A shuffle mixes files from all directories, so Hive partition values must be stored in the rows.
-            files = list(map(self._stored, sources if _is_mix(chain) else last.inputs))
+            files = list(map(self._materialize, sources if _is_mix(chain) else last.inputs))
             chain = chain[-1:]
         else:
             files = list(map(self.files_of, sources))
@@ -132,7 +132,7 @@ class _Cutter:
             output = nodes.Table(output.paths, output.form, ())  # the sources have different columns
         if _extraction_of(chain):
             return replace(output, paths=table_paths([path], all_files=True), raw=False)
-        return replace(output, paths=like(files[0].paths, [path], all_files=True))
+        return replace(output, paths=with_options_of(files[0].paths, [path], all_files=True))
 
     def stage(self, end: steps.Write | steps.Stats, chain: Sequence[Link], files: Sequence[Files]) -> Stage:
         """Returns the stage for a chain. If it may read its input more than once, extraction gets its own stage."""
@@ -144,7 +144,7 @@ class _Cutter:
         extracted = nodes.Table(table_paths([path], all_files=True), JsonLines(), ())
         return _stage(end, chain, [extracted, *files[1:]])
 
-    def _stored(self, elements: nodes.Node) -> Files:
+    def _materialize(self, elements: nodes.Node) -> Files:
         """Adds a subplan that writes a node's elements to a file, and returns a scan of that file.
 
         Lines are stored as text. Rows are stored as JSON lines, or as Parquet if JSON would lose their types.
@@ -317,7 +317,7 @@ def _where(node: nodes.Where, files: Files) -> steps.Where:
     if columns_of(node.input) is None:  # rows from a user function, whose values may have any type
         paths = columns_in(node.condition)
         return steps.Where(node.condition, tuple([Column(name, "json", path=(*name.split("."),)) for name in paths]))
-    typed = type_expressions(node.reading((files,)))
+    typed = type_expressions(node.with_inputs((files,)))
     assert isinstance(typed, nodes.Where)
     used_columns = columns_in(typed.condition)
     columns = tuple([column for column in (*files.columns, *files.inner) if column.name in used_columns])

@@ -25,7 +25,8 @@ LOSS_MAX = 0.9
 WARNINGS_MAX = 10
 COMPONENT_MAX = 1000
 GROUPS_MAX = 10_000
-_CHOSEN = (b"where", b"sample", b"mix")  # explicit selections, which never trigger a warning about heavy losses
+# Explicit selections, which never trigger a warning about heavy losses.
+_SELECTION_RULES = (b"where", b"sample", b"mix")
 
 
 def check_groups(count: int, column: str) -> None:
@@ -41,7 +42,7 @@ class Report:
         self._job = job
         self._all: Totals = {}
         self._groups: dict[bytes, Totals] = {}
-        self._more: dict[str, collections.Counter[str]] = collections.defaultdict(collections.Counter)
+        self._extra_counts: dict[str, collections.Counter[str]] = collections.defaultdict(collections.Counter)
         self._sections: dict[str, Any] = {}
         self._attribution: Attribution | None = None
         if job.html:
@@ -54,7 +55,7 @@ class Report:
         if self._attribution is not None and summary.attribution:
             self._attribution.merge(msgspec.msgpack.decode(summary.attribution, type=type(self._attribution)))
         if summary.counts:
-            self._more["masked"].update(summary.counts)
+            self._extra_counts["masked"].update(summary.counts)
         for group, rule, is_kept, documents, size in summary.totals:
             for totals in [self._all] if group is None else [self._all, self._groups.setdefault(group, {})]:
                 before = totals.get((rule, is_kept), [0, 0])
@@ -67,7 +68,7 @@ class Report:
 
     def add_components(self, count: int, largest: int, *, is_checked: bool) -> None:
         """Records the number of connected components of a near-duplicate search, and the size of the largest."""
-        components = self._more["components"]
+        components = self._extra_counts["components"]
         components.update(count=count, largest=max(0, largest - components["largest"]))
         if largest > COMPONENT_MAX and not is_checked:
             note(
@@ -77,7 +78,7 @@ class Report:
 
     def add_examples(self, count: int, found: int, unchecked: int) -> None:
         """Records how many examples a decontamination step had, found in the corpus, and could not check."""
-        self._more["examples"].update(count=count, found=found, unchecked=unchecked)
+        self._extra_counts["examples"].update(count=count, found=found, unchecked=unchecked)
         if unchecked:
             option = "--report DIR" if getattr(self._job.end, "has_report_folder", False) else "-o DIR"
             note(f"{unchecked:,} of {count:,} examples are too short to be checked: see _unchecked.jsonl in {option}")
@@ -87,8 +88,8 @@ class Report:
         summary = _summary(self._all)
         changed = sum(rule_totals["documents"] for rule_totals in summary["changed"].values())
         counters = {"documents_removed": summary["removed"]["documents"], "documents_changed": changed}
-        if "masked" in self._more:
-            counters["addresses_masked"] = self._more["masked"].total()
+        if "masked" in self._extra_counts:
+            counters["addresses_masked"] = self._extra_counts["masked"].total()
         if "tokens" in self._sections:
             counters["tokens_out"] = self._sections["tokens"]["tokens"]
         elif "mix" in self._sections:
@@ -105,7 +106,7 @@ class Report:
     def encode(self) -> bytes:
         """Returns the contents of ``_report.json``."""
         report = {"format": "mrcore-corpus-report", "version": VERSION, "job": self._job.manifest()}
-        report |= _summary(self._all) | self._more | self._sections
+        report |= _summary(self._all) | self._extra_counts | self._sections
         if self._job.end.by:
             keys = sorted(self._groups, key=order_of)
             report["groups"] = [{"value": value_of(key)} | _summary(self._groups[key]) for key in keys]
@@ -118,7 +119,7 @@ class Report:
             if key and (b"classifier", False) in totals and (b"", True) not in totals:  # the user excluded this label
                 continue
             removed_by_rule = {
-                rule: n for (rule, is_kept), (n, _) in totals.items() if not is_kept and rule not in _CHOSEN
+                rule: n for (rule, is_kept), (n, _) in totals.items() if not is_kept and rule not in _SELECTION_RULES
             }
             count = sum(removed_by_rule.values())
             if count > LOSS_MAX * (total := count + totals.get((b"", True), [0])[0]):

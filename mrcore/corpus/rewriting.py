@@ -86,10 +86,12 @@ def _rewrite_batch(scan: Scan, step: Rewrite, function: Callable[..., Any]) -> N
             if new_text is None:
                 send(writer, OWN, positions[index], _REMOVED)
             elif not isinstance(new_text, str):
-                raise _refusal(scan, index, new_text, "return the new text as a str, or None to remove the document")
+                raise _bad_result_error(
+                    scan, index, new_text, "return the new text as a str, or None to remove the document"
+                )
             elif is_line and "\n" in new_text:
                 remedy = "each line of a text file is a document, so replace the line feeds, or use read_documents()"
-                raise _refusal(scan, index, new_text, remedy)
+                raise _bad_result_error(scan, index, new_text, remedy)
             elif new_text != text:
                 try:
                     encoded = new_text.encode()
@@ -98,7 +100,7 @@ def _rewrite_batch(scan: Scan, step: Rewrite, function: Callable[..., Any]) -> N
                 send(writer, OWN, positions[index], encoded)
 
 
-def _refusal(scan: Scan, index: int, returned: object, remedy: str) -> UserCodeError:
+def _bad_result_error(scan: Scan, index: int, returned: object, remedy: str) -> UserCodeError:
     problem = f"{scan.task.step.function} returned {shown_value(returned)[:80]}"
     return UserCodeError(f"{problem}: {_place(scan, index)}: {remedy}")
 

@@ -13,9 +13,9 @@ import msgspec
 from xxhash import xxh3_64_intdigest
 
 from mrcore.corpus.fields import joined_text, parts_of, single_text
-from mrcore.corpus.filters import added_in, filter_of
-from mrcore.corpus.job import EXTRACTION_BYTES, TASK_LEAST
-from mrcore.corpus.lines import FAULTS, NO_TEXT, LineReader, LineWriter, other_field
+from mrcore.corpus.filters import model_columns_read_by, filter_of
+from mrcore.corpus.job import EXTRACTION_BYTES, TASK_MEMORY_MIN
+from mrcore.corpus.lines import FAULTS, NO_TEXT, LineReader, LineWriter, missing_field_hint
 from mrcore.corpus.masking import count_masked
 from mrcore.corpus.pieces import Kind
 from mrcore.corpus.report import check_groups
@@ -35,7 +35,7 @@ from mrcore.corpus.steps import (
     field_selections,
 )
 from mrcore.corpus.task import FIRST, LOG, OWN, SUMMARY
-from mrcore.corpus.values import canonical, of_folder, rank_of, utf8_of, value_of
+from mrcore.corpus.values import canonical, partition_value_json, rank_of, utf8_of, value_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain, sequential
 from mrcore.engine.skipped_rows import TEXT_BYTES, SkippedRow
 from mrcore.engine.spec import RowSource, ShuffleWrite
@@ -68,7 +68,7 @@ _PASSES = {
 }
 """The pass functions that are defined in their steps' modules. Each takes the scan and is imported on demand."""
 # The maximum size of the cache with which a dedup task drops repeated lines or paragraphs.
-_CACHE_MOST = 64 << 20
+_REPEAT_CACHE_MAX = 64 << 20
 _OR_SKIP = "or skip it with --skip-bad (skip_bad=)"
 
 
@@ -101,7 +101,7 @@ class Scan:
             reserved += max([step.reserved_bytes for step in task.job.steps[len(task.job.filters) :]])
         elif isinstance(self._step, Classify | Score | Rewrite):
             reserved += self._step.reserved_bytes
-        task.memory = max(TASK_LEAST // 2, task.memory - reserved)
+        task.memory = max(TASK_MEMORY_MIN // 2, task.memory - reserved)
         self.batch = Documents(
             task.allocate,
             map(str.encode, self.names),
@@ -162,7 +162,7 @@ class Scan:
             if isinstance(step, Classify | Score):
                 yield from dict(step.new_columns)
             elif isinstance(step, Where):
-                yield from added_in(step, filters[:number])
+                yield from model_columns_read_by(step, filters[:number])
             elif isinstance(step, Block):
                 yield step.url_field
         yield "extraction" if self._job.extracted == "warc" else ""
@@ -186,8 +186,12 @@ class Scan:
             self._measure(step)
         else:
             self._write()
-        task.found |= {"records_in": self._documents - self._skipped, "bytes_in": self._bytes, "skipped": self._skipped}
-        task.found["types"] = tuple(sorted(self._present))
+        task.result_fields |= {
+            "records_in": self._documents - self._skipped,
+            "bytes_in": self._bytes,
+            "skipped": self._skipped,
+        }
+        task.result_fields["types"] = tuple(sorted(self._present))
 
     # ---- reading
 
@@ -219,7 +223,7 @@ class Scan:
             stack.close()
             if not self._job.extracts:
                 self.count_bytes(span.stop - span.start)
-        task.found["sizes"] = tuple(counts)
+        task.result_fields["sizes"] = tuple(counts)
 
     def _filters(self) -> list[tuple[int, Callable[[], None]]]:
         """Returns the (step number, filter) pairs to apply to each batch. Replaying the removal log has number -1."""
@@ -320,7 +324,7 @@ class Scan:
         if field == self.batch.field or field == -1 < self.batch.field:
             return []
         faults: list[tuple[int, int]] = self.reader.decode(field)
-        composed = self._composed(name, [index for index, fault in faults if fault == NO_TEXT])
+        composed = self._compose_texts(name, [index for index, fault in faults if fault == NO_TEXT])
         if not composed:
             return faults
         view = self.batch.texts.view
@@ -328,7 +332,7 @@ class Scan:
         texts = [composed[index] if index in composed else bytes(view[start:stop]) for index, (start, stop) in bounds]
         return sorted([fault for fault in faults if fault[0] not in composed] + self._set_texts(texts, field))
 
-    def _composed(self, name: str, indexes: Sequence[int]) -> dict[int, bytes]:
+    def _compose_texts(self, name: str, indexes: Sequence[int]) -> dict[int, bytes]:
         """Builds texts for the documents at ``indexes``, whose field is not a string, and returns them by index.
 
         See :mod:`mrcore.corpus.fields`.
@@ -362,7 +366,7 @@ class Scan:
         log = self.task.env.left_out
         if self._skipped >= self.source.skips:
             is_misnamed = fault == NO_TEXT and column not in (available_fields := self.reader.keys(index))
-            remedy = other_field(column, available_fields, self._option) if is_misnamed else f": {remedy}"
+            remedy = missing_field_hint(column, available_fields, self._option) if is_misnamed else f": {remedy}"
             place = self.reader.place(index) + (f", column {shown(column)}" if column else "")
             if line:
                 place += f": {shown(line[:60].rstrip())}{'...' if len(line) > 61 else ''}"
@@ -426,7 +430,7 @@ class Scan:
         """
         values = self.batch.column(self.names.index(name))
         if not all(values) and name in (partitions := columns_in(self.span.path.split(b"/")[:-1])):
-            partition_value = of_folder(partitions[name])
+            partition_value = partition_value_json(partitions[name])
             values = [value or partition_value for value in values]
         if any(values):
             self._present.add(name)
@@ -464,7 +468,7 @@ class Scan:
         )
         if step.rewrites and step.keep == "first":
             size = sum(span.stop - span.start for span in self.source.spans)
-            keys.drop_repeats(self.task.allocate(min(_CACHE_MOST, self.task.memory // 8, 4096 + size // 4)))
+            keys.drop_repeats(self.task.allocate(min(_REPEAT_CACHE_MAX, self.task.memory // 8, 4096 + size // 4)))
         for _ in self.batches():
             ranks = self.column(step.ranked_by) if step.ranked_by and not self._is_reference else []
             for index, raw_value in enumerate(ranks):
@@ -494,7 +498,7 @@ class Scan:
         task = self.task
         writer = self.task.writer
         if self._is_reference:
-            task.found["payload"] = sum(self._add_examples(step) for _ in self.batches())
+            task.result_fields["payload"] = sum(self._add_examples(step) for _ in self.batches())
             return
         index = contamination.Index(task.mapped("index"), task.allocate)
         writes_verdicts = task.function == "search"

@@ -156,22 +156,24 @@ class _Scorer:
             if len(self._texts) == self._step.batch_size:
                 self._flush()
 
-    def _where(self) -> str:
+    def _describe_batch(self) -> str:
         return f"the batch of {len(self._positions):,} texts from {self._first_place}"
 
     def _flush(self) -> None:
         """Calls the model on the pending texts, validates the result, and sends the scores."""
         if not self._texts:
             return
-        with UserCode(self._where):
+        with UserCode(self._describe_batch):
             returned = _plain(self._call(self._texts))
             is_sequence = hasattr(returned, "__iter__") and not isinstance(returned, str | bytes | Mapping)
             scores = list(map(_plain, returned)) if is_sequence else None
         remedy = "the model must take a list of texts, and return a list with a number or a dict for each text"
         if scores is None:
-            raise UserCodeError(f"{self._name} returned {shown_value(returned)[:60]}: {self._where()}: {remedy}")
+            raise UserCodeError(
+                f"{self._name} returned {shown_value(returned)[:60]}: {self._describe_batch()}: {remedy}"
+            )
         if len(scores) != len(self._positions):
-            raise UserCodeError(f"{self._name} returned {len(scores):,} scores: {self._where()}: {remedy}")
+            raise UserCodeError(f"{self._name} returned {len(scores):,} scores: {self._describe_batch()}: {remedy}")
         task = self._scan.task
         for position, score in zip(self._positions, scores, strict=True):
             send(task.writer, OWN, position, self._encoded(score))
@@ -184,34 +186,38 @@ class _Scorer:
         """Validates a score, records its type, and returns it as JSON."""
         if isinstance(score, int | float):
             if isinstance(score, float) and not math.isfinite(score):
-                raise self._refusal(score, "return a finite number, or None for a text without a score")
+                raise self._bad_score_error(score, "return a finite number, or None for a text without a score")
             self._types[_NUMBER] = "float"
             return msgspec.json.encode(float(score) if self._step.returns_floats else score)
         if score is None:
             return b"null"
         if self._step.returns_floats:
-            raise self._refusal(
+            raise self._bad_score_error(
                 score, "return numbers, as the model's return annotation says, or remove the annotation"
             )
         if not isinstance(score, Mapping):
-            raise self._refusal(score, "return a number or a dict for each text")
+            raise self._bad_score_error(score, "return a number or a dict for each text")
         members = {key: _plain(value) for key, value in score.items()}
         is_limited = self._step.min is not None or self._step.max is not None
         if is_limited and not isinstance(members.get(LIMITED_KEY, ""), int | float | None):
-            raise self._refusal(score, f"min and max apply to a number under the key {LIMITED_KEY!r}: add that key")
+            raise self._bad_score_error(
+                score, f"min and max apply to a number under the key {LIMITED_KEY!r}: add that key"
+            )
         for key, value in members.items():
             if not isinstance(key, str) or not key:
-                raise self._refusal(score, "its keys must be non-empty strings")
+                raise self._bad_score_error(score, "its keys must be non-empty strings")
             if value is not None:
                 kind = _type_of(value)
                 self._types[key] = kind if self._types.get(key, kind) == kind else "json"
         try:
             return msgspec.json.encode(members, enc_hook=_to_list)
         except (TypeError, ValueError, RecursionError):
-            raise self._refusal(score, "return only values that JSON can hold") from None
+            raise self._bad_score_error(score, "return only values that JSON can hold") from None
 
-    def _refusal(self, score: object, remedy: str) -> UserCodeError:
-        return UserCodeError(f"{self._name} returned the score {shown_value(score)[:80]}: {self._where()}: {remedy}")
+    def _bad_score_error(self, score: object, remedy: str) -> UserCodeError:
+        return UserCodeError(
+            f"{self._name} returned the score {shown_value(score)[:80]}: {self._describe_batch()}: {remedy}"
+        )
 
 
 def _type_of(value: Any) -> str:

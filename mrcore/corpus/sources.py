@@ -16,7 +16,7 @@ from mrcore.formats.codecs.decompression import open_start
 from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.discovery.paths import INTERMEDIATE, copied_paths, options_of, table_paths, text_paths
 from mrcore.formats.json.json_documents import read_up_to
-from mrcore.formats.json.json_schema import names_documents
+from mrcore.formats.json.json_schema import may_have_json_documents
 from mrcore.formats.row_form import JsonLines, columnar_form
 from mrcore.formats.table_formats import format_of
 from mrcore.plan.nodes import Curate, Node, Scan, Table, walk
@@ -119,7 +119,9 @@ def documents_in(
                 raise UsageError(f"the records of CSV cannot be passed through: {shown(source.path)}: {remedy}")
     paths.is_quiet = False
     if form == "jsonl":
-        return Table(paths, JsonLines(keeps_last=keeps_last, has_documents=names_documents(paths, raw=raw)), (), raw)
+        return Table(
+            paths, JsonLines(keeps_last=keeps_last, has_documents=may_have_json_documents(paths, raw=raw)), (), raw
+        )
     if form not in ("csv", "text"):
         return Table(paths, columnar_form(form), ())
     if field is not None and any(source.size != 0 for source in find_inputs(paths, raw=raw)):
@@ -142,7 +144,7 @@ def note_text_files(paths: Sequence[str | bytes], inputs: Sequence[Input]) -> No
     files = [source.path for source in inputs if re.search(rb"(?i)\.txt(\.\w+)?$", source.path)]
     files = [path for path in files if not path.startswith(INTERMEDIATE)]  # these hold the lines of an earlier step
     if len(files) > 1 or (files and files[0] not in map(os.fsencode, paths)):
-        options_of(paths).tell(_TEXT_FILES)
+        options_of(paths).note_once(_TEXT_FILES)
 
 
 def report_sink(path: bytes, target: Target, spelling: Spelling, *, overwrite: bool, resume: bool) -> Sink:

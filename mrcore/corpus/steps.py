@@ -30,7 +30,7 @@ WORDS_MAX = 64
 SEED_MAX = (1 << 64) - 1
 SELECTED_FIELDS_MAX = 8  # up to this many reference fields, all combinations are compared (255 for 8)
 _MULTIPLES = {"": 1, "K": 10**3, "M": 10**6, "B": 10**9, "G": 10**9, "T": 10**12}
-_ROWS_LEAST = 4  # unless matches are checked, bands of fewer 16-bit hashes would link unrelated documents
+_BAND_ROWS_MIN = 4  # unless matches are checked, bands of fewer 16-bit hashes would link unrelated documents
 
 
 class Step(msgspec.Struct, frozen=True, tag=str.lower, repr_omit_defaults=True):
@@ -164,7 +164,7 @@ class Dedup(Step, frozen=True):
         return tuple(filter(None, (self.ranked_by, self.within)))
 
     @property
-    def least(self) -> int:
+    def min_equal_hashes(self) -> int:
         """The minimum number of equal MinHash values for near duplicates, or 0 if matches are not checked."""
         share = (self.near or 0) if self.clusters == "checked" else 0
         return math.ceil(round(share * self.bands * self.rows, 9))
@@ -573,7 +573,7 @@ def stats_step(field: object, by: str | None, tokens: object, special_as_text: b
     return Stats(field_of(field), by, "" if tokens is None else tokenizer_name(tokens), bool(special_as_text))
 
 
-def share_found(similarity: float, bands: int, rows: int) -> float:
+def band_match_probability(similarity: float, bands: int, rows: int) -> float:
     """Returns the probability that two documents with this Jaccard similarity share a band."""
     return 1 - (1 - similarity**rows) ** bands
 
@@ -621,7 +621,7 @@ def dedup_step(
     # By default, use the most rows per band that still find 90% of the pairs at the similarity threshold.
     row_counts = range(1, min(HASHES, HASHES_MAX // settings.get("bands", 1)) + 1)
     sufficient_rows = [
-        rows for rows in row_counts if share_found(near, settings.get("bands", HASHES // rows), rows) >= 0.9
+        rows for rows in row_counts if band_match_probability(near, settings.get("bands", HASHES // rows), rows) >= 0.9
     ]
     rows = settings.setdefault("rows", max(sufficient_rows, default=1))
     if (bands := settings.setdefault("bands", max(1, HASHES // rows))) * rows > HASHES_MAX:
@@ -629,9 +629,9 @@ def dedup_step(
             f"{bands} bands of {rows} rows need more than {HASHES_MAX:,} hashes, which is the limit: lower bands or "
             "rows"
         )
-    if settings.get("clusters") == "components" and rows < _ROWS_LEAST:
+    if settings.get("clusters") == "components" and rows < _BAND_ROWS_MIN:
         raise UsageError(
-            f"clustering by connected components needs bands of {_ROWS_LEAST} rows or more, got {rows}: raise near "
+            f"clustering by connected components needs bands of {_BAND_ROWS_MIN} rows or more, got {rows}: raise near "
             "or rows"
         )
     return msgspec.structs.replace(step, near=float(near), **settings)

@@ -12,7 +12,7 @@ import msgspec
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.corpus.fields import parts_of
-from mrcore.corpus.lines import NO_TEXT, other_field
+from mrcore.corpus.lines import NO_TEXT, missing_field_hint
 from mrcore.corpus.steps import Block, Classify, Decontaminate, Dedup, Quality, Score
 from mrcore.engine.scan.parquet_splits import owned_groups
 from mrcore.errors import InputError, UsageError, shown
@@ -169,7 +169,7 @@ class TableReader:
             return
         if not kind and any(self._paths[self._fields.names.index(part)] for part in parts_of(name)):
             return
-        remedy = other_field(name, self.keys(0), self._fields.option)
+        remedy = missing_field_hint(name, self.keys(0), self._fields.option)
         raise InputError(f"no column of text {name!r}: {shown(self._span.path)}{remedy}")
 
     def prefer_native_scan(self, folder: bytes) -> None:
@@ -275,7 +275,9 @@ class TableReader:
         if is_edited and batch.edits:
             buffers = map(arrow.py_buffer, (bytes(batch.offsets), bytes(batch.texts.view[: batch.offsets[-1]])))
             texts = arrow.Array.from_buffers(arrow.large_string(), batch.count, [None, *buffers])
-            rows = arrow.RecordBatch.from_struct_array(_with(rows.to_struct_array(), self._paths[batch.field], texts))
+            rows = arrow.RecordBatch.from_struct_array(
+                _replace_nested_field(rows.to_struct_array(), self._paths[batch.field], texts)
+            )
         for field in self._added:
             values = map(msgspec.json.decode, batch.columns[self._fields.names.index(field.name)])
             rows = rows.append_column(field, arrow.array([_as_type(value, field.type) for value in values], field.type))
@@ -297,13 +299,13 @@ def _json(value: Any) -> bytes:
     return json.dumps(value).encode() if type(value) is float else _encode(value)  # msgspec would lose infinities
 
 
-def _with(array: Any, path: Sequence[str], values: Any) -> Any:
+def _replace_nested_field(array: Any, path: Sequence[str], values: Any) -> Any:
     """Returns a struct array in which the field at ``path`` is replaced with ``values``."""
     if not path:
         return values.cast(without_views(array.type)).cast(array.type)
     fields = list(array.type)
     children = [
-        _with(array.field(index), path[1:], values) if field.name == path[0] else array.field(index)
+        _replace_nested_field(array.field(index), path[1:], values) if field.name == path[0] else array.field(index)
         for index, field in enumerate(fields)
     ]
     return arrow.StructArray.from_arrays(children, fields=fields, mask=array.is_null() if array.null_count else None)
@@ -395,9 +397,9 @@ class TableWriter:
         kind = "stream" if is_piece else layout.kind
         file = arrow.PythonFile(self._output, mode="w")
         # Readers of Hive partitions reject a column that is both in the directory name and in the file.
-        self._in_folder = self._schema.get_field_index(job.partition_by) if job.partition_by else -1
-        schema = self._schema if self._in_folder < 0 else self._schema.remove(self._in_folder)
-        if self._in_folder >= 0 and not schema.names:
+        self._partition_column_index = self._schema.get_field_index(job.partition_by) if job.partition_by else -1
+        schema = self._schema if self._partition_column_index < 0 else self._schema.remove(self._partition_column_index)
+        if self._partition_column_index >= 0 and not schema.names:
             raise UsageError(
                 f"cannot partition by {job.partition_by!r}: it is the only column, so the files would be empty: "
                 "write the output without partitioning"
@@ -406,7 +408,7 @@ class TableWriter:
             self._file = (arrow.ipc.new_file if kind == "file" else arrow.ipc.new_stream)(file, schema)
         else:
             self._file = parquet_writer(file, schema, {"compression": kind, "write_page_checksum": True})
-        self._held: list[Any] = []
+        self._pending_batches: list[Any] = []
         self._bytes = 0
         self._frame = 0
 
@@ -421,7 +423,7 @@ class TableWriter:
             rows = rows.append_column(
                 key, arrow.array(list(map(_mark_of, filter(None, marks))), self._schema.types[-1])
             )
-        self._hold(rows, size_of(rows))
+        self._buffer_rows(rows, size_of(rows))
         return int(rows.num_rows)
 
     def add_shuffled(self, records: Iterable[tuple[bytes, bytes]]) -> int:
@@ -433,28 +435,30 @@ class TableWriter:
             data += piece
             if len(data) == 8 + int.from_bytes(data[:8]):
                 rows = arrow.ipc.read_record_batch(arrow.py_buffer(bytes(data[8:])), schema)
-                self._hold(rows, len(data) + 256 * len(schema))
+                self._buffer_rows(rows, len(data) + 256 * len(schema))
                 data = bytearray()
                 count = count + 1
         return count
 
-    def _hold(self, rows: Any, size: int) -> None:
+    def _buffer_rows(self, rows: Any, size: int) -> None:
         if rows.num_rows > 0:
-            self._held.append(rows)
+            self._pending_batches.append(rows)
         self._bytes += size
         if self._bytes >= GROUP_BYTES:
             self._flush()
 
     def _flush(self) -> None:
-        batches = self._held
-        self._held = []
+        batches = self._pending_batches
+        self._pending_batches = []
         self._bytes = 0
         if batches:
             self._write(_cast(arrow.concat_batches(batches), self._schema))
 
     def _write(self, rows: Any) -> None:
         try:
-            self._file.write_batch(rows if self._in_folder < 0 else rows.remove_column(self._in_folder))
+            self._file.write_batch(
+                rows if self._partition_column_index < 0 else rows.remove_column(self._partition_column_index)
+            )
         except arrow.ArrowInvalid as error:  # an Arrow file has only one dictionary for a column
             raise InputError(
                 f"cannot write the rows in the format of their input: {error}: convert them to Parquet"

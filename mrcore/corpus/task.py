@@ -154,7 +154,7 @@ class Task:
 
     Attributes:
         memory: the bytes available for buffers, merges and the writer.
-        found: additional fields for the task's result.
+        result_fields: additional fields for the task's result.
         is_stored: the task writes intermediate files, concatenated in its single output.
         piece: the output's writer, if the task writes only a piece of one of the job's files.
     """
@@ -170,12 +170,12 @@ class Task:
         self.job = self.arguments.job
         self.memory = spec.memory
         self.step: Any = self.job.steps[self.arguments.step]
-        self.found: dict[str, Any] = {}
+        self.result_fields: dict[str, Any] = {}
         self.is_stored = getattr(self.job.end, "is_stored", False)
         self.summary = Summary()
         self._run: RunWriter
         self._writer: BucketWriter | None = None
-        self._held = 0
+        self._allocated_bytes = 0
         self._peak = 0
         self._numbers = itertools.count()
         if spec.code is None and self.reads.keys().isdisjoint(("model", "tokenizer")):
@@ -190,12 +190,12 @@ class Task:
 
     def allocate(self, size: int) -> memoryview:
         """Returns a zeroed buffer, backed by a memory-mapped file if it exceeds the memory budget."""
-        if self._held + size <= self.memory // _BUFFER_SHARE or size <= 1 << 16:
+        if self._allocated_bytes + size <= self.memory // _BUFFER_SHARE or size <= 1 << 16:
             view = memoryview(pages := mmap.mmap(-1, size, mmap.MAP_PRIVATE))
             with contextlib.suppress(OSError):  # the system has no huge pages
                 pages.madvise(mmap.MADV_HUGEPAGE if size > 4 << 20 else mmap.MADV_NORMAL)
-            self._hold(size)
-            weakref.finalize(view.obj, self._hold, -size)
+            self._track_allocation(size)
+            weakref.finalize(view.obj, self._track_allocation, -size)
             return view
         from mrcore.storage.filesystem.mapped_out import FileBuffers
 
@@ -207,9 +207,9 @@ class Task:
         weakref.finalize(view.obj, disk_reservation.close)
         return view
 
-    def _hold(self, size: int) -> None:
-        self._held += size
-        self._peak = max(self._peak, self._held)
+    def _track_allocation(self, size: int) -> None:
+        self._allocated_bytes += size
+        self._peak = max(self._peak, self._allocated_bytes)
 
     def records(self, name: str, partition: int | None = None, stack: contextlib.ExitStack | None = None) -> Records:
         """Returns the sorted records of an input."""
@@ -330,13 +330,13 @@ class Task:
             self.piece.close()
         if isinstance(self.spec.target, ShuffleWrite):
             (writer := self.writer).finish()
-            self.found |= {"records_out": writer.records, "spills": writer.spills}
+            self.result_fields |= {"records_out": writer.records, "spills": writer.spills}
             self._peak += writer.memory_peak
             self.env.give(writer)
         if self.summary != Summary():
-            self.found["summary"] = msgspec.msgpack.encode(self.summary)
+            self.result_fields["summary"] = msgspec.msgpack.encode(self.summary)
         file = self.output if isinstance(self.spec.target, PartWrite) else self._run
         self.stack.close()
         result = TaskResult(self.spec.task, self.env.output, 0, file.size, 0, 0, file.check)
         self._writer = None
-        return msgspec.structs.replace(result, memory=self._peak, **self.found)
+        return msgspec.structs.replace(result, memory=self._peak, **self.result_fields)

@@ -23,7 +23,7 @@ def value_of(raw_json: bytes) -> Any:
         return text
 
 
-def of_folder(text: str | None) -> bytes:
+def partition_value_json(text: str | None) -> bytes:
     """Returns a Hive partition value as JSON, as a number if it is numeric."""
     number = re.fullmatch(r"-?\d{1,18}(\.\d+)?", text or "", re.ASCII)
     if number is None:

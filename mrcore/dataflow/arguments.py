@@ -8,10 +8,10 @@ import os
 import sys
 from typing import Any, TypeVar, cast
 
-from mrcore.base.urls import refuse_url, unfolded
+from mrcore.base.urls import refuse_url, fspath_or_url
 from mrcore.dataflow.lineage import call_recorded
 from mrcore.errors import MrcoreError, UsageError, shorten_traceback
-from mrcore.storage.inputs.remote_files import host_and_place
+from mrcore.storage.inputs.remote_files import split_host_path
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -38,12 +38,12 @@ def records_calls(function: FunctionT) -> FunctionT:
 
     @functools.wraps(function)
     def recording(*arguments: Any, **keywords: Any) -> Any:
-        return _recorded(function(*arguments, **keywords), recording, arguments, keywords)
+        return _store_call_in_result(function(*arguments, **keywords), recording, arguments, keywords)
 
     return cast("FunctionT", recording)
 
 
-def _recorded(result: Any, function: Any, arguments: tuple[Any, ...], keywords: dict[str, Any]) -> Any:
+def _store_call_in_result(result: Any, function: Any, arguments: tuple[Any, ...], keywords: dict[str, Any]) -> Any:
     """Stores the call in ``result`` if it is a :class:`Recorded` that the call created. Returns ``result``."""
     if isinstance(result, Recorded):
         first_argument: Any = arguments or tuple(keywords.values())
@@ -81,7 +81,9 @@ def explains_calls(**remedies: str) -> Callable[[FunctionT], FunctionT]:
         @functools.wraps(function)
         def checked(*arguments: Any, **keywords: Any) -> Any:
             try:
-                return _recorded(call_recorded(explained, arguments, keywords), checked, arguments, keywords)
+                return _store_call_in_result(
+                    call_recorded(explained, arguments, keywords), checked, arguments, keywords
+                )
             except (MrcoreError, KeyboardInterrupt) as error:
                 if getattr(error, "_mismatch", "") and arguments and hasattr(type(arguments[0]), "_restate"):
                     arguments[0]._restate(error, (checked, arguments, keywords), sys._getframe())
@@ -124,7 +126,7 @@ def explains_fields(cls: ClassT) -> ClassT:
     return cls
 
 
-def waits_for_others(method: FunctionT) -> FunctionT:
+def propagates_deferral(method: FunctionT) -> FunctionT:
     """Decorates a dataset method so that the call is deferred if one of the datasets passed to it is deferred.
 
     See :class:`mrcore.dataflow.unbounded.deferred.Deferred`.
@@ -142,7 +144,7 @@ def waits_for_others(method: FunctionT) -> FunctionT:
     return cast("FunctionT", call)
 
 
-def missing_name(owner: Any, kind: str, name: str, elements: str | None = None) -> AttributeError:
+def missing_attribute_error(owner: Any, kind: str, name: str, elements: str | None = None) -> AttributeError:
     """Returns the ``AttributeError`` for a missing attribute of ``owner``, with a remedy if the name is public.
 
     For ``kind`` and ``elements``, see :func:`mrcore.dataflow.diagnostics.guesses.unknown_name`.
@@ -194,7 +196,7 @@ def is_misread_flag(flag: object) -> bool:
     return isinstance(flag, str) and flag.lower() not in ("", "desc", "descending", "true")
 
 
-def flag_for_each(flags: Any, count: int, name: str) -> list[bool]:
+def flags_per_sort_key(flags: Any, count: int, name: str) -> list[bool]:
     """Returns one flag for each of ``count`` sort keys, given a single bool for all keys or a list of flags."""
     per_key = [flags] * count if isinstance(flags, bool) else flags
     if not isinstance(per_key, list | tuple) or len(per_key) != count or any(map(is_misread_flag, per_key)):
@@ -209,7 +211,7 @@ def path_of(path: Path, *, may_be_url: bool = False) -> str | bytes:
         UsageError: the value is not a path, or it is a URL and ``may_be_url`` is false.
     """
     try:
-        plain_path = unfolded(path)
+        plain_path = fspath_or_url(path)
     except TypeError:
         raise UsageError(f"not a path: {path!r}: write str, bytes or an os.PathLike") from None
     if not may_be_url:
@@ -230,10 +232,10 @@ def paths_of(paths: Path | Iterable[Path]) -> tuple[str | bytes, ...]:
     except TypeError:
         raise UsageError(f"not a path: {paths!r}: write str, bytes, an os.PathLike, or a list of them") from None
     plain_paths = tuple(path_of(path, may_be_url=True) for path in path_list)
-    if any(host_and_place(os.fsencode(path)) for path in plain_paths):
-        from mrcore.distributed.driver.input_finder import look_where_told
+    if any(split_host_path(os.fsencode(path)) for path in plain_paths):
+        from mrcore.distributed.driver.input_finder import use_default_cluster_inputs
 
-        look_where_told()
+        use_default_cluster_inputs()
     return plain_paths
 
 
@@ -263,7 +265,7 @@ _TYPES: dict[Any, Any] = {
 }
 
 
-def function_of(name: str, function: Any) -> Any:
+def require_function(name: str, function: Any) -> Any:
     """Checks that the argument passed to the method ``name`` is a function, and returns it.
 
     Raises:

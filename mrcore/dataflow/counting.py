@@ -40,6 +40,6 @@ def capture_counters() -> Iterator[Counter[str]]:
         _CAPTURING.reset(token)
 
 
-def capturing() -> tuple[Counter[str], ...]:
+def active_counter_captures() -> tuple[Counter[str], ...]:
     """Returns the totals of the active :func:`capture_counters` blocks. A job that starts now adds to each of them."""
     return _CAPTURING.get()

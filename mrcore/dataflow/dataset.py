@@ -24,12 +24,12 @@ from mrcore.dataflow.arguments import (
     Path,
     explains_calls,
     explains_methods,
-    flag_for_each,
-    function_of,
-    missing_name,
+    flags_per_sort_key,
+    require_function,
+    missing_attribute_error,
     operator_name,
     types_of,
-    waits_for_others,
+    propagates_deferral,
     warn,
     whole_number,
 )
@@ -37,7 +37,7 @@ from mrcore.dataflow.executors import Executor, options_of, with_limits
 from mrcore.dataflow.methods.corpus_methods import CorpusMethods
 from mrcore.dataflow.methods.kafka_methods import KafkaMethods
 from mrcore.dataflow.methods.postgres_methods import PostgresMethods
-from mrcore.dataflow.sink import Sink, explain_end, in_memory, place_at
+from mrcore.dataflow.sink import Sink, explain_end, in_memory, writer_factory_for
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.operators.row_spec import Clock, ExcludingClock, TypesOf, check_condition
 from mrcore.engine.spec import KeyExtraction
@@ -53,9 +53,9 @@ from mrcore.plan.properties import (
     fields_of,
     has_groups,
     has_numbers,
-    maker_of,
+    producer_of,
     schema_of,
-    was_text,
+    is_materialized_text,
 )
 from mrcore.plan.rewrite.caches import use_caches
 
@@ -201,12 +201,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                     raise UnknownNameError(f"columns are not attributes of a dataset: write mr.col({name!r})")
                 if name in ("schema", "columns", "dtypes", "width", "shape") and schema_of(self._plan) is None:
                     from mrcore.dataflow.diagnostics.guesses import UnknownNameError
-                    from mrcore.plan.unions import difference
+                    from mrcore.plan.unions import union_mismatch
 
-                    if reason := difference(self._plan):
+                    if reason := union_mismatch(self._plan):
                         raise UnknownNameError(f"the rows have no common schema: {reason}")
-                raise missing_name(self, "a dataset", name, self._kind_of_elements())
-            raise missing_name(self, "a dataset", name)
+                raise missing_attribute_error(self, "a dataset", name, self._kind_of_elements())
+            raise missing_attribute_error(self, "a dataset", name)
 
         def __bool__(self):
             from mrcore.dataflow.diagnostics.counts_as_numbers import warn_of_condition
@@ -216,10 +216,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         def _as_number(self, other):
             """Implements arithmetic and ordering operators, only to raise a helpful error after ``count()``."""
-            from mrcore.dataflow.diagnostics.counts_as_numbers import COUNTS_ARE_NO_TOTAL, is_counts
+            from mrcore.dataflow.diagnostics.counts_as_numbers import COUNT_IS_NOT_SIZE_MESSAGE, is_counts
 
             if is_counts(self._plan):
-                _refuse(COUNTS_ARE_NO_TOTAL)
+                _raise_call_error(COUNT_IS_NOT_SIZE_MESSAGE)
             return NotImplemented
 
         __lt__ = _as_number
@@ -237,46 +237,50 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         __rfloordiv__ = _as_number
 
         def __int__(self):
-            from mrcore.dataflow.diagnostics.counts_as_numbers import COUNTS_ARE_NO_TOTAL, is_counts
+            from mrcore.dataflow.diagnostics.counts_as_numbers import COUNT_IS_NOT_SIZE_MESSAGE, is_counts
 
             if is_counts(self._plan):
-                raise UsageError(COUNTS_ARE_NO_TOTAL)  # "%d" would replace the message of a TypeError
-            _refuse("a dataset is not a number: size() counts its elements, and collect() returns them")
+                raise UsageError(COUNT_IS_NOT_SIZE_MESSAGE)  # "%d" would replace the message of a TypeError
+            _raise_call_error("a dataset is not a number: size() counts its elements, and collect() returns them")
 
         __float__ = __int__
 
         def __add__(self, other):
             self._as_number(other)
             if isinstance(other, Dataset):
-                _refuse("datasets cannot be added: for the elements of both, write union(other)")
+                _raise_call_error("datasets cannot be added: for the elements of both, write union(other)")
             return NotImplemented
 
         def __len__(self):
-            _refuse("a dataset is lazy, so it has no len(): size() runs a job that counts its elements")
+            _raise_call_error("a dataset is lazy, so it has no len(): size() runs a job that counts its elements")
 
         def __iter__(self):
             from mrcore.engine.functions.pair_functions import checked_key
 
             if getattr(self._plan, "code", None) is not checked_key:
-                _refuse(
+                _raise_call_error(
                     "a dataset is lazy, so it is not iterable: collect() returns a list, and to_pandas() a data frame"
                 )
             # dict() iterates over keys(), and replaces the message of an error that is raised before the first next().
             # So raise the error lazily.
-            return map(_refuse, ["a dataset is lazy: collect() returns a list, as in dict(dataset.collect())"])
+            return map(
+                _raise_call_error, ["a dataset is lazy: collect() returns a list, as in dict(dataset.collect())"]
+            )
 
         def __contains__(self, element):
             if schema_of(self._plan) is not None:
-                _refuse(
+                _raise_call_error(
                     f"a dataset is lazy, so it does not support 'in': to test for a column, write {element!r} in "
                     "dataset.columns"
                 )
             is_key = element_type(self._plan) == "pairs" and not isinstance(element, tuple)
             condition = f"{'x[0]' if is_key else 'x'} == {element!r}"
-            _refuse(f"a dataset is lazy, so it does not support 'in': write filter(lambda x: {condition}).size() > 0")
+            _raise_call_error(
+                f"a dataset is lazy, so it does not support 'in': write filter(lambda x: {condition}).size() > 0"
+            )
 
         def __setitem__(self, key, value):
-            _refuse("a dataset never changes: write dataset = dataset.with_columns(name=mr.col('a') + 1)")
+            _raise_call_error("a dataset never changes: write dataset = dataset.with_columns(name=mr.col('a') + 1)")
 
     def __getitem__(self, key: Any) -> Any:
         from mrcore.dataflow.expr.series import item_of
@@ -461,7 +465,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if function is False or (function is True and not conditions and not constraints):
             raise UsageError("filter() needs an expression, such as mr.col('n') > 1, or a function")
         if not hasattr(function, "unresolved") and not isinstance(function, bool | str | list | tuple):
-            function = expression_of(function) if is_aggregate(function) else function_of("filter", function)
+            function = expression_of(function) if is_aggregate(function) else require_function("filter", function)
         return self.where(all_of("filter", (function, *conditions), constraints))
 
     def flat_map(self, function: Callable[[T_co], Iterable[V]]) -> Dataset[V]:
@@ -542,7 +546,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> sales.map_batches(add_tax).take(2)
             [{'country': 'DE', 'gross': 50.0}, {'country': 'FR', 'gross': 9.0625}]
         """
-        udf = function_of("map_batches", function)
+        udf = require_function("map_batches", function)
         input_schema = schema_of(self._plan)
         if input_schema is None:
             if schema is not None or batch_rows != 65536:
@@ -707,7 +711,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         if isinstance(function, str):
             raise UsageError(f"pipe() needs a function: for a command, write pipe_through({function!r})")
-        return function_of("pipe", function)(self, *arguments, **keywords)  # type: ignore[no-any-return]
+        return require_function("pipe", function)(self, *arguments, **keywords)  # type: ignore[no-any-return]
 
     def sample(self, fraction: float | None = None, seed: int = 0, *, n: int | None = None) -> Dataset[T_co]:
         """Keeps each element independently with probability ``fraction`` (Bernoulli sampling), preserving their order.
@@ -754,7 +758,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             warn("sample(1) keeps all elements: write sample(n=1) for one row, or sample(1.0) for all")
         return self._transform(nodes.Sample, float(fraction), seed)
 
-    @waits_for_others
+    @propagates_deferral
     def union(self, *others: Dataset[T_co]) -> Dataset[T_co]:
         """Appends the elements of the other datasets to this one. Duplicates are kept, as with SQL's ``UNION ALL``.
 
@@ -883,7 +887,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             keys = plan.keys
         elif isinstance(plan, nodes.Tokens) and self._is_text() and plan.keys == nodes.LINES:
             text = Dataset(plan.input)
-        if cross_lines and was_text(text.plan):
+        if cross_lines and is_materialized_text(text.plan):
             raise UsageError(
                 "cross_lines=True needs the original text files: call ngrams() before checkpoint() or cache()"
             )
@@ -1007,7 +1011,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             key = keys[0]
             keys = ()
         has_text_options = unique or separator is not None or any(flags[letter] for letter in flags if letter != "r")
-        is_lines = element_type(self._plan) in ("bytes", "str") and not isinstance(maker_of(self._plan), nodes.Apply)
+        is_lines = element_type(self._plan) in ("bytes", "str") and not isinstance(producer_of(self._plan), nodes.Apply)
         uses_python_order = columns_of(self._plan) is None and not is_lines
         # Case 1: arbitrary elements, compared as sorted() compares them.
         if key is not None or (uses_python_order and not keys and not has_text_options):
@@ -1035,7 +1039,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 )
             return sorted_rows(self._rows(), keys, descending, nulls_last)
         # Case 3: lines of text, with the options of the sort command.
-        if isinstance(maker_of(self._plan), nodes.Union):
+        if isinstance(producer_of(self._plan), nodes.Union):
             from mrcore.plan.unions import check_one_schema
 
             check_one_schema("sort", self._plan)
@@ -1113,12 +1117,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if isinstance(self._plan, nodes.Distinct) and (self._plan.approx or executor is not None) and min_count == 1:
             return self.size(executor)
         if not isinstance(cast("object", executor), Executor | None):
-            _refuse(
+            _raise_call_error(
                 "count() counts each distinct element: to count one value, write filter(lambda x: x == "
                 f"{executor!r}).size()"
             )
         if executor is not None:
-            _refuse("count() is a transformation and takes no executor: pass it to collect() or size()")
+            _raise_call_error("count() is a transformation and takes no executor: pass it to collect() or size()")
         if names := self._word_columns():
             from mrcore.plan.word_rows import counted
 
@@ -1207,12 +1211,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if columns or within is not None:
             return self._deduplicate(columns, within)
         if not approx and (all_columns := columns_of(self._plan)) is not None:
-            from mrcore.plan.json_keys import distinct_rows, may_have_more
+            from mrcore.plan.json_keys import distinct_rows, may_have_extra_keys
 
             # This call also validates the columns.
             groups: Dataset[Any] = self.group_by(*[column.name for column in all_columns]).agg()
             # changes() must follow groups directly.
-            may_have_unknown_keys = self._plan.is_bounded and may_have_more(self._plan)
+            may_have_unknown_keys = self._plan.is_bounded and may_have_extra_keys(self._plan)
             return self._transform(distinct_rows, all_columns) if may_have_unknown_keys else groups
         return self._transform(nodes.Distinct, bool(approx))
 
@@ -1361,7 +1365,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         if type(partitions) is not int or not 1 <= partitions <= 4096:
             raise UsageError(f"partitions must be an integer from 1 to 4096, got {partitions!r}")
-        partitioner = None if function is None else function_of("partition_by", function)
+        partitioner = None if function is None else require_function("partition_by", function)
         self._require_pairs("partition_by")
         return self._transform(nodes.Repartition, partitions, partitioner)
 
@@ -1480,7 +1484,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if isinstance(condition, str):
             raise UsageError(f"where() needs an expression, such as mr.col('n') > 1, or a function, got {condition!r}")
         if not isinstance(condition, Expr):
-            return self.filter(function_of("where", condition))
+            return self.filter(require_function("where", condition))
         rows = self._rows()
         if condition._rows is not None or condition._texts:
             from mrcore.dataflow.expr.selection import check_origin
@@ -1574,11 +1578,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             ['country', 'amount']
         """
         from mrcore.dataflow.expr.selection import existing_names
-        from mrcore.dataflow.methods.row_methods import with_only
+        from mrcore.dataflow.methods.row_methods import project_columns
 
         rows = self._rows()
         dropped = existing_names("drop", rows.plan, columns, strict=strict)
-        return with_only("drop", rows, {name: name for name in rows.columns if name not in dropped})
+        return project_columns("drop", rows, {name: name for name in rows.columns if name not in dropped})
 
     def cast(self, dtypes: Mapping[str, Any], *, strict: bool = False, narrow: bool = False) -> Dataset[dict[str, Any]]:
         """Converts columns as :meth:`mrcore.Expr.cast` does, given their new types by name.
@@ -1718,7 +1722,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             DE       2026  12.5
         """
         flags = [] if isinstance(reverse, bool) else list(reverse)
-        flags = flag_for_each(flags, len(flags), "reverse")
+        flags = flags_per_sort_key(flags, len(flags), "reverse")
         descending = not reverse if isinstance(reverse, bool) else [not flag for flag in flags]
         if callable(by):
             return self._first_by_key("top_k", k, by, descending=descending)
@@ -1900,7 +1904,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         ordered = keyed._transform(fit_order, order_of("sort_by", keyed.plan, names, descending), nodes.Order)
         return ordered._without_fields(rows, names)
 
-    @waits_for_others
+    @propagates_deferral
     def join(
         self,
         other: Dataset[Any],
@@ -2051,9 +2055,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             return cross_join(*inputs, suffix, ordered_side)
         keeps_keys = how == "full" and not coalesce
         if keeps_keys and not has_interval and not nulls_equal:
-            from mrcore.dataflow.methods.row_methods import join_apart
+            from mrcore.dataflow.methods.row_methods import full_join_with_both_keys
 
-            return join_apart(*inputs, keys, suffix, ordered_side)
+            return full_join_with_both_keys(*inputs, keys, suffix, ordered_side)
         # Coerce the keys to matching types, build the plan node, and check its columns.
         sides = fit_join_keys([rows._with_fields(names).plan for rows, names in zip(inputs, keys, strict=True)], keys)
         how = "outer" if how == "full" else how
@@ -2070,9 +2074,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             joins.check_keys(left, right, joined)
             fields_of(joined)
         else:
-            from mrcore.plan.unions import difference
+            from mrcore.plan.unions import union_mismatch
 
-            remedy = difference(self._plan) or difference(other.plan) or "call it before map(), or after select()"
+            remedy = (
+                union_mismatch(self._plan) or union_mismatch(other.plan) or "call it before map(), or after select()"
+            )
             raise UsageError(f"join() needs rows whose columns are known: {remedy}")
         plan = null_safe_join(joined, keeps_keys=keeps_keys) if nulls_equal else joined
         if has_interval:
@@ -2081,7 +2087,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             plan = interval_join(joined, before, after, name, keeps_keys=keeps_keys)
         return Dataset[Any](plan)._without_fields(inputs[0], () if how in ("right", "outer") else keys[0])
 
-    @waits_for_others
+    @propagates_deferral
     def join_asof(
         self,
         other: Dataset[Any],
@@ -2185,7 +2191,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             raise UsageError("group_by() takes columns: for a function, write key_by(f).group_by_key()")
         is_ordered = isinstance(computed.get("maintain_order"), bool) and computed.pop("maintain_order")
         groups: Grouped[Any] = (OrderedGroups if is_ordered else Grouped)(self._rows().plan, (), Dataset)
-        if not groups._keyed(columns, computed)._by:
+        if not groups._set_keys(columns, computed)._by:
             raise UsageError(
                 "group_by() needs at least one column: to aggregate all rows, call agg() directly on the dataset"
             )
@@ -2220,7 +2226,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> sales.agg(n=mr.count(), total=mr.sum("amount")).collect()
             [{'n': 4, 'total': 67.75}]
         """
-        from mrcore.dataflow.methods.grouped import aggregates_of, are_plain
+        from mrcore.dataflow.methods.grouped import aggregates_of, are_plain_aggregates
         from mrcore.plan.text_numbers import with_original_texts
 
         def group(rows: Dataset[Any], objects: dict[str, Any]) -> Dataset[Any]:
@@ -2232,7 +2238,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             raise UsageError("agg() needs at least one aggregate, as in agg(n=mr.count())")
         if not self._plan.is_bounded:
             raise UsageError("agg() of a stream needs groups: call window() or group_by(all=mr.lit(1)) first")
-        if not aggregates and are_plain(rows.plan, results):
+        if not aggregates and are_plain_aggregates(rows.plan, results):
             return group(rows, results)
         from mrcore.dataflow.expr.selection import named_columns
         from mrcore.dataflow.methods.aggregation import aggregate
@@ -2304,12 +2310,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         from mrcore.dataflow.methods.column_checks import check_column
         from mrcore.formats.schemas.time_formats import checked_format
-        from mrcore.plan.clocks import united_rows
+        from mrcore.plan.clocks import split_union
         from mrcore.plan.text_times import detected_format
         from mrcore.windowing.times import parse_duration
 
         types = None if (fields := fields_of(self._plan)) is None else {field.name: field.type for field in fields}
-        if types is None and not self._plan.is_bounded and len(branches := united_rows(self._plan)) > 1:
+        if types is None and not self._plan.is_bounded and len(branches := split_union(self._plan)) > 1:
             timed_branches = [
                 Dataset[T_co](rows).with_time(
                     column,
@@ -2881,11 +2887,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 remedy = "name its parts with named(), as in named(word=str, n=int)"
                 raise UsageError(f"a table needs rows, got the element {non_row!r:.80}: {remedy}")
             return table_of(elements, columns)
-        from mrcore.plan.json_keys import without_others
+        from mrcore.plan.json_keys import without_extra_keys
         from mrcore.plan.typed_outputs import with_numbers
         from mrcore.runtime.sinks.table import TableSink, table_end, table_of_objects
 
-        rows, columns = with_numbers(without_others(self._plan, columns), columns)
+        rows, columns = with_numbers(without_extra_keys(self._plan, columns), columns)
         end = table_end(rows, columns, plain_types=plain_types)
         if end is None:
             return table_of_objects(Dataset[Any](rows).collect(executor), columns)
@@ -3081,9 +3087,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             handle.start()
             return handle
         if not run:
-            _refuse("submit(run=False) needs a mr.View or mr.ForEachEpoch: for files, pass run=False to a write method")
+            _raise_call_error(
+                "submit(run=False) needs a mr.View or mr.ForEachEpoch: for files, pass run=False to a write method"
+            )
         if stream:
-            _refuse(f"submit() takes {min(stream)}= only for a stream with a path: read with follow=True, or remove it")
+            _raise_call_error(
+                f"submit() takes {min(stream)}= only for a stream with a path: read with follow=True, or remove it"
+            )
         return start(Dataset._job, (self, "submit", path, write_options, split, executor), lambda results: results[0])
 
     # ---- statistics ------------------------------------------------------------------------------
@@ -3754,7 +3764,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Adds a step, such as ``map`` or ``filter``, that calls a user function. Warns if it treats bytes as str."""
         from mrcore.dataflow.diagnostics.str_comparisons import check_function
 
-        check_function(kind, self._plan, function_of(kind, function))
+        check_function(kind, self._plan, require_function(kind, function))
         return self._transform(nodes.Apply, kind, function)
 
     def _statistic(self, method: str, **arguments: Any) -> Any:
@@ -3791,7 +3801,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     def _word_columns(self) -> tuple[str, ...] | None:
         """Returns the column names if the elements are rows of words or lines, and None otherwise."""
-        if schema_of(self._plan) is None and not isinstance(maker_of(self._plan), nodes.Explode | nodes.GroupBy):
+        if schema_of(self._plan) is None and not isinstance(producer_of(self._plan), nodes.Explode | nodes.GroupBy):
             return None
         from mrcore.plan.word_rows import names_of
 
@@ -3999,11 +4009,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if form in ("", "tsv") and not by:
             self._require_pairs(name)
         elif columns is None and (by or form not in ("text", "jsonl")):
-            from mrcore.dataflow.expr.selection import no_columns
+            from mrcore.dataflow.expr.selection import unknown_schema_error
 
             # Parquet and Arrow would hold numbers of unknown type as text.
             if (rows := self._rows(needs_types=form in ("csv", "tsv", "jsonl"))).plan is self._plan:
-                raise no_columns(name, self._plan)
+                raise unknown_schema_error(name, self._plan)
             return rows._sink(name, form, path, write_options)
         if by and write_options.single:
             raise UsageError(
@@ -4041,7 +4051,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             from mrcore.dataflow.streams import note_unused
 
             note_unused([name for name in ("overwrite", "resume") if getattr(write_options, name)])
-        return Sink(end, place_at(path, single=target.single, overwrite=write_options.overwrite, resume=target.resume))
+        return Sink(
+            end, writer_factory_for(path, single=target.single, overwrite=write_options.overwrite, resume=target.resume)
+        )
 
     def _write(
         self, sink: Sink, executor: Executor | None, split: int | str | None, stream: Mapping[str, Any], *, run: bool
@@ -4101,7 +4113,7 @@ def _partition_columns(partition_by: Any) -> tuple[str, ...]:
         else (partition_by,)
     )
     if not all(isinstance(name, str) for name in names):
-        _refuse(
+        _raise_call_error(
             f"partition_by needs names of columns, got {partition_by!r}: add computed ones with with_columns() first"
         )
     return names
@@ -4115,7 +4127,7 @@ def _check_stream_options(method: Callable[..., Any], stream: Mapping[str, Any])
         check_option_names(method, stream)
 
 
-def _refuse(message: str) -> NoReturn:
+def _raise_call_error(message: str) -> NoReturn:
     """Raises a ``CallError``, which is both a ``UsageError`` and a ``TypeError``."""
     from mrcore.dataflow.diagnostics.guesses import CallError
 
@@ -4135,7 +4147,7 @@ def _extract_rows(text: nodes.Node, code: Any) -> nodes.Node:
     source = text.input if isinstance(text, nodes.Tokens) else text
     if isinstance(source, nodes.Scan) and source.encoding is None:
         scan = msgspec.structs.replace(source, encoding="utf-8")
-        text = text.reading((scan,)) if isinstance(text, nodes.Tokens) else scan
+        text = text.with_inputs((scan,)) if isinstance(text, nodes.Tokens) else scan
     return nodes.Apply(text, "flat_map", code)
 
 

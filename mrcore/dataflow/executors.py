@@ -150,7 +150,7 @@ class Cluster(NamedTuple):
         """
         from mrcore.distributed.driver.worker_wait import wait_for_workers
 
-        place = _place_of(self)
+        place = _cluster_settings_of(self)
         assert isinstance(place, ClusterPlace)
         return wait_for_workers(place, count, timeout)
 
@@ -264,7 +264,7 @@ def options_of(executor: Executor | None, split: int | None = None) -> Options:
         retries.skipping(local.skip_bad),
         parse_resources(local.resources),
         None if local.skipped is None else os.fsencode(path_of(local.skipped, may_be_url=True)),
-        _place_of(executor),
+        _cluster_settings_of(executor),
         attachments=_attachments_of(local),
     )
 
@@ -278,7 +278,7 @@ def _attachments_of(local: Local) -> Attachments | None:
     return attachments_of(local.env, local.files)
 
 
-def _place_of(cluster: Executor | None) -> ClusterPlace | EnginePlace | None:
+def _cluster_settings_of(cluster: Executor | None) -> ClusterPlace | EnginePlace | None:
     """Returns the connection settings of a Cluster, Dask or Ray executor, or None for a local executor."""
     if isinstance(cluster, Dask) and isinstance(cluster.address, getattr(sys.modules.get("distributed"), "Client", ())):
         client: Any = cluster.address
@@ -305,9 +305,9 @@ def _place_of(cluster: Executor | None) -> ClusterPlace | EnginePlace | None:
         hedge=cluster.hedge,
         verify_tasks=cluster.verify_tasks,
     )
-    from mrcore.distributed.driver.input_finder import look_through
+    from mrcore.distributed.driver.input_finder import use_cluster_inputs
 
-    look_through(place)  # input files may be on the disks of this cluster's workers
+    use_cluster_inputs(place)  # input files may be on the disks of this cluster's workers
     return place
 
 

@@ -56,7 +56,7 @@ class Call:
         self._function = function
         self._result: Any = None
         # Containers are copied, because the program may change its list of columns after the call.
-        self._arguments, self._keywords = _mapped((tuple(arguments), dict(keywords)), self._add_input)
+        self._arguments, self._keywords = _map_leaves((tuple(arguments), dict(keywords)), self._add_input)
 
     def __reduce__(self) -> tuple[type[None], tuple[()]]:
         """Pickles as None, because a bundle for the service needs only the plan."""
@@ -105,8 +105,8 @@ class Call:
 
     def _repeat(self) -> Any:
         """Calls the function again, with each dataset argument replaced by its widened version."""
-        arguments, keywords = _mapped((self._arguments, self._keywords), _widened)
-        with _nested(self.notes):
+        arguments, keywords = _map_leaves((self._arguments, self._keywords), _widened)
+        with _suspend_recording(self.notes):
             return self._function(*arguments, **keywords)
 
 
@@ -117,9 +117,9 @@ def call_recorded(function: Callable[..., Any], arguments: Sequence[Any], keywor
     """
     if _IS_NESTED.get() or not _has_lineage([*arguments, *keywords.values()]) or function.__name__ in _TRANSPARENT:
         return function(*arguments, **keywords)
-    call = call_on(function, arguments, keywords)
+    call = replayable_call(function, arguments, keywords)
     try:
-        with _nested(set() if call is None else call.notes):
+        with _suspend_recording(set() if call is None else call.notes):
             result = function(*arguments, **keywords)
     except MrcoreError as error:
         if call is None:
@@ -135,7 +135,7 @@ def call_recorded(function: Callable[..., Any], arguments: Sequence[Any], keywor
     return result
 
 
-def call_on(function: Callable[..., Any], arguments: Sequence[Any], keywords: Mapping[str, Any]) -> Call | None:
+def replayable_call(function: Callable[..., Any], arguments: Sequence[Any], keywords: Mapping[str, Any]) -> Call | None:
     """Returns a replayable :class:`Call`, or None if no argument has lineage or an argument is single-use."""
     with contextlib.suppress(_OneShotError):
         return Call(function, arguments, keywords) if _has_lineage([*arguments, *keywords.values()]) else None
@@ -143,7 +143,7 @@ def call_on(function: Callable[..., Any], arguments: Sequence[Any], keywords: Ma
 
 
 @contextlib.contextmanager
-def _nested(notes: set[str]) -> Iterator[None]:
+def _suspend_recording(notes: set[str]) -> Iterator[None]:
     """Suspends recording during a call, and suppresses the notes that the call has already printed.
 
     Nested calls may depend on the column types, so they are never recorded.
@@ -201,7 +201,7 @@ def _widened(value: Any) -> Any:
     return value._of_rows(call._result) if _is_series(value) else call._result
 
 
-def _mapped(value: Any, function: Callable[[Any], Any]) -> Any:
+def _map_leaves(value: Any, function: Callable[[Any], Any]) -> Any:
     """Returns a copy of nested containers, with ``function`` applied to each leaf value.
 
     Raises:
@@ -209,9 +209,9 @@ def _mapped(value: Any, function: Callable[[Any], Any]) -> Any:
     """
     kind = type(value)
     if kind in _CONTAINERS:
-        return kind([_mapped(item, function) for item in value])
+        return kind([_map_leaves(item, function) for item in value])
     if kind is dict:
-        return {key: _mapped(item, function) for key, item in value.items()}
+        return {key: _map_leaves(item, function) for key, item in value.items()}
     is_constant = issubclass(kind, str | bytes | tuple | range) or kind.__module__.startswith("mrcore.")
     if hasattr(kind, "__iter__") and not is_constant and not callable(value):
         raise _OneShotError

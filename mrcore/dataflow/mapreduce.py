@@ -280,9 +280,9 @@ def steps_of(job: MapReduce, records: Node, *, is_map_only: bool = False, partit
     """
     name = type(job).__name__
     _check_methods(job, name)
-    has_map_batches = _own(job, "map_batches")
+    has_map_batches = _overrides_method(job, "map_batches")
     uncalled = uncalled_methods(job)
-    if not _own(job, "map") and not has_map_batches:
+    if not _overrides_method(job, "map") and not has_map_batches:
         remedy = "rename mapper() to" if "mapper" in uncalled else "define"
         raise UsageError(f"job has no map(): {name}: {remedy} map(self, record, ctx)")
     for method in uncalled:
@@ -290,7 +290,10 @@ def steps_of(job: MapReduce, records: Node, *, is_map_only: bool = False, partit
     for text in pitfalls(job):
         warn(text)
     check_function(f"{name}.map", records, job.map)
-    hooks = Hooks(job.setup if _own(job, "setup") else None, job.teardown if _own(job, "teardown") else None)
+    hooks = Hooks(
+        job.setup if _overrides_method(job, "setup") else None,
+        job.teardown if _overrides_method(job, "teardown") else None,
+    )
     if has_map_batches and type(records) is not Scan:
         raise UsageError(f"map_batches() takes the lines of files: {name}: apply this job directly after read_text()")
     pairs = (
@@ -309,10 +312,10 @@ def steps_of(job: MapReduce, records: Node, *, is_map_only: bool = False, partit
         else:
             check_aggregate(job.combine)
             aggregate = job.combine
-    reduce = job.reduce if _own(job, "reduce") else None
+    reduce = job.reduce if _overrides_method(job, "reduce") else None
     if combine is not None and reduce is None:  # the output would depend on memory and splits
         raise UsageError(f"job defines combine() without reduce(): {name}: define reduce(), or set reduce = combine")
-    partitioner = job.partition if _own(job, "partition") else None
+    partitioner = job.partition if _overrides_method(job, "partition") else None
     if reduce is None and aggregate is None:
         return Repartition(pairs, partitions, partitioner, hooks, order)
     return Group(pairs, aggregate, combine, reduce, partitioner, partitions, hooks=hooks, order=order)
@@ -324,7 +327,7 @@ def check_job_reducers(reducers: int | None) -> None:
         check_reducers(reducers)
 
 
-def object_of(job: object) -> MapReduce:
+def job_instance_of(job: object) -> MapReduce:
     """Returns a :class:`MapReduce` instance, given an instance or a subclass. Raises ``UsageError`` otherwise."""
     if isinstance(job, MapReduce):
         return job
@@ -356,7 +359,7 @@ def _key_order(job: MapReduce, name: str) -> KeyOrder | None:
 
 def _check_map_only(job: MapReduce, name: str, partitions: int | None) -> None:
     """Raises ``UsageError`` if a map-only job has a method or an option that needs a shuffle."""
-    unused = [method for method in ("reduce", "partition") if _own(job, method)]
+    unused = [method for method in ("reduce", "partition") if _overrides_method(job, method)]
     unused += [option for option in ("combine", "grouping_fields", "descending_fields") if getattr(job, option)]
     if unused:
         raise UsageError(f"map_only = True, but {unused[0]} needs a shuffle: {name}: remove one of them")
@@ -373,6 +376,6 @@ def _check_methods(job: MapReduce, name: str) -> None:
             raise UsageError(f"{method} is not a method: {name}: {attribute!r}: {hint}")
 
 
-def _own(job: MapReduce, name: str) -> bool:
+def _overrides_method(job: MapReduce, name: str) -> bool:
     """Whether the job's class, or the job instance, overrides the method ``name``."""
     return getattr(type(job), name) is not getattr(MapReduce, name) or name in vars(job)

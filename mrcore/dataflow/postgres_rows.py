@@ -52,9 +52,9 @@ def postgres_sink(
         raise UsageError(f"key= needs the names of columns, got {key!r}")
     columns = columns_of(rows._plan)
     if not columns:
-        from mrcore.dataflow.expr.selection import no_columns
+        from mrcore.dataflow.expr.selection import unknown_schema_error
 
-        raise no_columns("write_postgres", rows._plan)
+        raise unknown_schema_error("write_postgres", rows._plan)
     if not rows._plan.is_bounded:
         _check_stream(rows._plan, columns)
     _note_overwritten_groups(rows._plan, columns, key_names)

@@ -6,7 +6,7 @@ from typing import Any, TypedDict, overload
 
 from mrcore.dataflow.arguments import Path, explains_calls, paths_of
 from mrcore.dataflow.executors import Cluster, Dask, Executor, Ray, local_of, options_of, with_limits
-from mrcore.dataflow.mapreduce import MapReduce, check_job_reducers, object_of, plan_of
+from mrcore.dataflow.mapreduce import MapReduce, check_job_reducers, job_instance_of, plan_of
 from mrcore.dataflow.sink import Sink
 from mrcore.dataflow.starting import run_now, start
 from mrcore.dataflow.unbounded.deferred import resolved
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.runner.handle import StreamHandle
 
 # Executor settings that run() can override.
-_OF_EXECUTOR = ("max_attempts", "skip_bad", "speculation", "timeout", "resources")
+_EXECUTOR_OVERRIDES = ("max_attempts", "skip_bad", "speculation", "timeout", "resources")
 
 
 class RunOptions(TypedDict, total=False):
@@ -171,10 +171,10 @@ def run(
         (('counts.tsv',), [(b'the', 6)])
     """
     options = _with_executor(dict(locals()))
-    if _endless([job] if isinstance(job, Sink) else job):
+    if _unbounded_sinks([job] if isinstance(job, Sink) else job):
         raise UsageError("a dataset with follow=True is unbounded: run it with mr.submit([...], state=DIR)")
-    results = run_now(_planned(options.pop("job"), options.pop("inputs"), options.pop("output"), options))
-    return results[0] if _is_class(job) else results
+    results = run_now(_plan_job(options.pop("job"), options.pop("inputs"), options.pop("output"), options))
+    return results[0] if _is_class_job(job) else results
 
 
 @overload
@@ -237,7 +237,7 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
         job = [single_sink]
     if isinstance(job, list | tuple):
         job = [resolved(sink, options.get("state")) for sink in job]
-    if sinks := _endless(job):
+    if sinks := _unbounded_sinks(job):
         from mrcore.dataflow.streams import check_option_names, note_unused, stream_of
 
         executor = options.pop("executor", None)
@@ -247,10 +247,12 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
     if unknown := set(options) - set(RunOptions.__annotations__):
         from mrcore.dataflow.diagnostics.guesses import unknown_argument
 
-        if "state" in unknown and not _is_class(job):
+        if "state" in unknown and not _is_class_job(job):
             raise UsageError("state= is only for streams: read with follow=True, or remove state=")
         raise unknown_argument(submit, min(unknown), RunOptions.__annotations__)
-    return start(_planned, (job, inputs, output, options), lambda results: results[0] if _is_class(job) else results)
+    return start(
+        _plan_job, (job, inputs, output, options), lambda results: results[0] if _is_class_job(job) else results
+    )
 
 
 def _with_executor(options: Mapping[str, Any]) -> dict[str, Any]:
@@ -260,7 +262,7 @@ def _with_executor(options: Mapping[str, Any]) -> dict[str, Any]:
     return merged
 
 
-def _endless(job: Any) -> list[Sink]:
+def _unbounded_sinks(job: Any) -> list[Sink]:
     """Returns the sinks of unbounded datasets in ``job``, or an empty list if ``job`` is not a list or tuple.
 
     Raises:
@@ -273,22 +275,22 @@ def _endless(job: Any) -> list[Sink]:
     return unbounded
 
 
-def _is_class(job: Any) -> bool:
+def _is_class_job(job: Any) -> bool:
     """Whether ``job`` is a class or a :class:`MapReduce` instance, as opposed to a list of sinks."""
     return isinstance(job, type | MapReduce)
 
 
-def _planned(job: Any, inputs: Any, output: Path | None, options: Mapping[str, Any]) -> Job:
+def _plan_job(job: Any, inputs: Any, output: Path | None, options: Mapping[str, Any]) -> Job:
     """Plans a MapReduce class or a list of sinks. Returns the stage graph, the options and the output writers."""
-    if _is_class(job):
-        instance = object_of(job)
+    if _is_class_job(job):
+        instance = job_instance_of(job)
         if inputs is None:
             raise UsageError("job has no inputs: give files, directories or patterns")
         if hasattr(type(inputs), "map_reduce"):
             name = type(instance).__name__
             raise UsageError(f"the inputs of {name} must be paths, got a dataset: write dataset.map_reduce({name})")
-        return _of_class(instance, inputs, output, options)
-    sinks = _ends_in(job)
+        return _plan_class_job(instance, inputs, output, options)
+    sinks = _require_sinks(job)
     non_default_options = {name for name, value in options.items() if value not in (None, False, "auto")}
     if inputs is not None or output is not None or not non_default_options <= {"executor", "split"}:
         raise UsageError(
@@ -299,7 +301,7 @@ def _planned(job: Any, inputs: Any, output: Path | None, options: Mapping[str, A
     return graph, job_options, [sink.place() for sink in sinks]
 
 
-def _ends_in(job: Any) -> list[Sink]:
+def _require_sinks(job: Any) -> list[Sink]:
     """Returns ``job`` as a non-empty list of sinks, or raises a ``UsageError`` that says what to pass instead."""
     if isinstance(job, Sink):
         raise UsageError(f"expected a list of sinks: {job!r}: write mr.run([sink]), or remove run=False")
@@ -320,7 +322,7 @@ def _ends_in(job: Any) -> list[Sink]:
     return sinks
 
 
-def _of_class(
+def _plan_class_job(
     job: MapReduce, inputs: Path | Iterable[Path], output: Path | None, run_options: Mapping[str, Any]
 ) -> Job:
     """Plans a :class:`MapReduce` job. Returns the stage graph, the options and the output writer."""
@@ -348,7 +350,7 @@ def _of_class(
     executor = run_options.get("executor")
     job_executor = executor if isinstance(executor, Cluster | Dask | Ray) else local_of(executor)
     overrides: dict[str, Any] = {"resources": job.resources}
-    overrides |= {name: run_options.get(name) for name in _OF_EXECUTOR if run_options.get(name) is not None}
+    overrides |= {name: run_options.get(name) for name in _EXECUTOR_OVERRIDES if run_options.get(name) is not None}
     job_executor = job_executor._replace(**{name: value for name, value in overrides.items() if value is not None})
     options = options_of(job_executor, parse_split(run_options.get("split")))
     return job_graph(end, options, type(job).__name__), options, [sink]

@@ -91,7 +91,7 @@ def in_memory() -> None:
     """Returns no writer. It serves as :attr:`Sink.place` for a result that is returned to the caller."""
 
 
-def place_at(path: Path, *, single: bool, overwrite: bool, resume: bool) -> Callable[[], Place]:
+def writer_factory_for(path: Path, *, single: bool, overwrite: bool, resume: bool) -> Callable[[], Place]:
     """Returns a function that creates a path's writer for each run. An invalid path is rejected at once."""
     from mrcore.runtime.sinks.places import sink_at
 

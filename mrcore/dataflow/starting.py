@@ -6,8 +6,8 @@ import contextlib
 import sys
 from typing import Any, TypeVar
 
-from mrcore.dataflow.counting import capturing
-from mrcore.dataflow.lineage import Call, call_on
+from mrcore.dataflow.counting import active_counter_captures
+from mrcore.dataflow.lineage import Call, replayable_call
 from mrcore.errors import BadRecordError, MrcoreError
 from mrcore.runtime import driver
 from mrcore.runtime.counters import add_counters
@@ -37,7 +37,7 @@ PROGRESS_AFTER_S = 2.0
 
 def run_now(job: Job) -> JobResults:
     """Runs a job to completion and returns its results. On a terminal or in a notebook, a long job shows progress."""
-    return _handle(job, lambda results: results, _watched_stream()).wait()
+    return _create_job_handle(job, lambda results: results, _interactive_stderr()).wait()
 
 
 def start(plan: Callable[..., Job], arguments: Sequence[Any], result_of: Callable[[JobResults], R]) -> JobHandle[R]:
@@ -47,10 +47,10 @@ def start(plan: Callable[..., Job], arguments: Sequence[Any], result_of: Callabl
         plan: plans the job from ``arguments``. It is called again if the job must be retried with wider types.
         result_of: computes the handle's result from the results of the job's outputs.
     """
-    return _handle(plan(*arguments), result_of, None, call_on(plan, arguments, {})).start()
+    return _create_job_handle(plan(*arguments), result_of, None, replayable_call(plan, arguments, {})).start()
 
 
-def _handle(
+def _create_job_handle(
     job: Job, result_of: Callable[[JobResults], R], out: TextIO | None, planning: Call | None = None
 ) -> JobHandle[R]:
     """Returns the handle of a job that has not been started yet.
@@ -60,7 +60,7 @@ def _handle(
         out: the stream on which to show progress, if any.
         planning: the call that planned the job. It is replayed if the job must be retried with wider types.
     """
-    totals = capturing()  # read now, because the job may run in another thread
+    totals = active_counter_captures()  # read now, because the job may run in another thread
 
     def work(control: JobControl) -> R:
         try:
@@ -73,7 +73,7 @@ def _handle(
 
     def run(job: Job, control: JobControl) -> R:
         graph, options, sinks = job
-        with _shown(graph, control, out), PROGRAM_MEMORY.lend(options.memory, control.check) as memory:
+        with _progress_display(graph, control, out), PROGRAM_MEMORY.lend(options.memory, control.check) as memory:
             try:
                 results = driver.run_ends(graph, options._replace(memory=memory), sinks, control)
             except BadRecordError as error:
@@ -88,7 +88,7 @@ def _handle(
     return JobHandle(work)
 
 
-def _shown(graph: StageGraph, control: JobControl, out: TextIO | None) -> AbstractContextManager[object]:
+def _progress_display(graph: StageGraph, control: JobControl, out: TextIO | None) -> AbstractContextManager[object]:
     """Returns a context manager that displays the job's progress and log.
 
     It does nothing if there is no stream to show progress on and no user function that could log.
@@ -106,7 +106,7 @@ def _shown(graph: StageGraph, control: JobControl, out: TextIO | None) -> Abstra
     return Display(control, out, PROGRESS_AFTER_S)
 
 
-def _watched_stream() -> TextIO | None:
+def _interactive_stderr() -> TextIO | None:
     """Returns standard error if it is a terminal or a notebook, or None if it is a file, a pipe or missing."""
     err = sys.stderr
     try:

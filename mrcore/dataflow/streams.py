@@ -12,7 +12,7 @@ from mrcore.base.urls import is_url
 from mrcore.dataflow.arguments import path_of
 from mrcore.dataflow.executors import Local, local_of, options_of
 from mrcore.errors import UsageError, shown
-from mrcore.streaming.planner.stream_options import OPTIONS, parse_settings, spelled
+from mrcore.streaming.planner.stream_options import OPTIONS, parse_settings, option_names_in_errors
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from mrcore.windowing.times import Timedelta
 
 
-MEMORY = 256 << 20
+DEFAULT_STREAM_MEMORY = 256 << 20
 """A stream's memory budget in bytes, if its executor does not set one."""
 # The smallest memory budget per worker, in bytes.
 MEMORY_MIN = 16 << 20
@@ -108,7 +108,7 @@ def stream_to(
     sink: Sink, executor: Executor | None, stream_options: Mapping[str, object], *, is_command: bool = False
 ) -> StreamHandle:
     """Plans a stream with one sink and returns its handle, without starting it; see :func:`stream_of`."""
-    with spelled(is_command=is_command):
+    with option_names_in_errors(is_command=is_command):
         return stream_of([sink], executor, stream_options, is_command=is_command)
 
 
@@ -135,7 +135,7 @@ def stream_of(
     state = _state_of(sinks, stream_options)
     options_by_origin = [
         ("in the command" if is_command else "in the call", stream_options),
-        ("in the executor", _of_executor(executor)),
+        ("in the executor", _executor_stream_options(executor)),
     ]
     plan_for = functools.partial(_plan_of, sinks, executor, options_by_origin, state, Outages(), is_command=is_command)
     if is_url(state):
@@ -148,9 +148,9 @@ def stream_of(
         if (options_of(executor).workers or 1) > 1 and not is_url(state):
             supply = cleanup.enter_context(contextlib.closing(start_supply()))
         from mrcore.streaming.runner.handle import StreamHandle
-        from mrcore.streaming.runner.state_folder import read_begun
+        from mrcore.streaming.runner.state_folder import read_stored_identity
 
-        plan = plan_for(read_begun(state))._replace(replan=plan_for)
+        plan = plan_for(read_stored_identity(state))._replace(replan=plan_for)
         if plan.workers > 1 and not plan.settings.standby:
             plan = plan._replace(supply=supply)
             cleanup.pop_all()
@@ -183,7 +183,7 @@ def _plan_of(
         state: the path or URL of the state.
         saved_identity: the description of the stream that is stored in the state, or None for a new stream.
     """
-    from mrcore.dataflow.unbounded.begun_streams import as_begun, code_of
+    from mrcore.dataflow.unbounded.begun_streams import adapt_sinks_to_state, code_of
     from mrcore.engine.operators.row_spec import ExcludingClock
     from mrcore.streaming.epochs.options import Options, TimedSource
     from mrcore.streaming.planner.kept_schema import schema_of
@@ -194,7 +194,11 @@ def _plan_of(
     sink_options = [("in a sink", dict(sink.options) | {"compact": None}) for sink in sinks]
     settings = parse_settings([*options_by_origin, *sink_options])
     sinks = sorted(sinks, key=lambda sink: is_passing(sink.end))
-    sinks = sinks if saved_identity is None else as_begun(sinks, state, saved_identity, is_upgrade=settings.upgrade)
+    sinks = (
+        sinks
+        if saved_identity is None
+        else adapt_sinks_to_state(sinks, state, saved_identity, is_upgrade=settings.upgrade)
+    )
     compact_sizes = [parse_settings([*options_by_origin, ("in a sink", dict(sink.options))]).compact for sink in sinks]
     _check_compacted([sink for sink, size in zip(sinks, compact_sizes, strict=True) if size])
     ends = tuple([_end_of(sink, size) for sink, size in zip(sinks, compact_sizes, strict=True)])
@@ -209,7 +213,7 @@ def _plan_of(
     resources = options_of(executor)
     if resources.cluster is not None:
         raise UsageError("streams cannot run on a cluster: remove the executor, or use mr.Local()")
-    memory = resources.memory or MEMORY
+    memory = resources.memory or DEFAULT_STREAM_MEMORY
     workers = resources.workers or 1
     if not 1 <= workers <= WORKERS_MAX:
         raise UsageError(f"a stream takes 1 to {WORKERS_MAX} workers, got {workers}")
@@ -235,7 +239,7 @@ def _plan_of(
         rests=has_keyed,
         cuts_when_full=has_keyed and settings.epoch is None and all(sink.stream_end is None for sink in sinks),
     )
-    steps = " and ".join([sink.show_steps(is_whole=True) + _text_steps(sink) for sink in sinks])
+    steps = " and ".join([sink.show_steps(is_whole=True) + _describe_text_options(sink) for sink in sinks])
     schemas = {
         number: schema_of([sink.end for sink in sinks], source.leaf.paths) for number, source in code.sources.items()
     }
@@ -386,7 +390,7 @@ def _state_of(sinks: Sequence[Sink], stream_options: Mapping[str, object]) -> by
     return paths[0]
 
 
-def _of_executor(executor: Executor | None) -> dict[str, object]:
+def _executor_stream_options(executor: Executor | None) -> dict[str, object]:
     """Returns an executor's non-default settings, and prints a note for each one that streams ignore."""
     fields = local_of(executor)._asdict()
     non_default = {name: value for name, value in fields.items() if value != Local._field_defaults[name]}
@@ -394,7 +398,7 @@ def _of_executor(executor: Executor | None) -> dict[str, object]:
     return non_default
 
 
-def _text_steps(sink: Sink) -> str:
+def _describe_text_options(sink: Sink) -> str:
     """Returns a description of a sink's formula escaping and compression, or an empty string.
 
     It is part of the stream's recorded steps, so that a program with different options cannot resume the stream.

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from mrcore.executors.coordinator.coordinator import Coordinator
 
 
-class Notes(Protocol):
+class LoggingServer(Protocol):
     """The parts of the coordinator's server that :func:`contained` needs."""
 
     coordinator: Coordinator
@@ -35,7 +35,7 @@ class Notes(Protocol):
 
 
 @contextlib.contextmanager
-def contained(server: Notes, subject: str, abort: Callable[[], None]) -> Iterator[None]:
+def contained(server: LoggingServer, subject: str, abort: Callable[[], None]) -> Iterator[None]:
     """Logs an exception raised by the body, and aborts only the affected connection or job.
 
     Args:
@@ -50,11 +50,11 @@ def contained(server: Notes, subject: str, abort: Callable[[], None]) -> Iterato
     except Exception as error:
         if server.coordinator.scheduler.is_torn:
             raise
-        server.note(f"aborting {subject}: {clipped(told(error), TEXT_MAX)}")
+        server.note(f"aborting {subject}: {clipped(describe_exception(error), TEXT_MAX)}")
         abort()
 
 
-def told(error: Exception) -> str:
+def describe_exception(error: Exception) -> str:
     """Returns the message of an error. For an unexpected exception, adds its type and source location."""
     if isinstance(error, MrcoreError):
         return str(error)

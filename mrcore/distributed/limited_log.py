@@ -23,19 +23,19 @@ class LimitedLog:
     def __init__(self, note: Callable[[str], None], clock: Callable[[], float] = time.monotonic) -> None:
         self._note = note
         self._clock = clock
-        self._room = float(LINES_MAX)
-        self._seen = clock()
-        self._left_out = 0
+        self._tokens = float(LINES_MAX)
+        self._last_refill = clock()
+        self._suppressed = 0
 
     def __call__(self, text: str) -> None:
         """Logs a line, or drops it if the rate limit is exceeded."""
         now = self._clock()
-        self._room = min(LINES_MAX, self._room + (now - self._seen) * LINES_PER_S)
-        self._seen = now
-        if self._room < 1:
-            self._left_out += 1
+        self._tokens = min(LINES_MAX, self._tokens + (now - self._last_refill) * LINES_PER_S)
+        self._last_refill = now
+        if self._tokens < 1:
+            self._suppressed += 1
             return
-        suppressed = self._left_out
-        self._left_out = 0
-        self._room -= 1
+        suppressed = self._suppressed
+        self._suppressed = 0
+        self._tokens -= 1
         self._note(f"{text} ({suppressed} earlier lines were suppressed)" if suppressed else text)

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
 
-_SENT = re.compile(r'File "[^"\n]*/modules-[0-9a-f]{64}/')
+_COPIED_MODULE_PREFIX = re.compile(r'File "[^"\n]*/modules-[0-9a-f]{64}/')
 
 
 class SentModule(msgspec.Struct, frozen=True, array_like=True):
@@ -87,7 +87,7 @@ def place_modules(
     for import_path in driver_paths:
         path_modules = by_import_path.get(import_path.rstrip(b"/"))
         if path_modules is not None and not all(module.is_here for module in path_modules):
-            import_paths.append(_copied(directory, import_path, path_modules, path_of))
+            import_paths.append(_copy_modules(directory, import_path, path_modules, path_of))
         elif os.path.exists(import_path):
             import_paths.append(import_path)
     local_paths = [os.fsencode(os.path.abspath(import_path)) for import_path in sys.path]
@@ -96,10 +96,10 @@ def place_modules(
 
 def as_on_driver(traceback: str) -> str:
     """Returns a traceback in which the paths of copied modules are replaced by their paths on the driver."""
-    return _SENT.sub('File "/', traceback)
+    return _COPIED_MODULE_PREFIX.sub('File "/', traceback)
 
 
-def _copied(
+def _copy_modules(
     directory: bytes, driver_path: bytes, modules: Sequence[SentModule], path_of: Callable[[str], bytes]
 ) -> bytes:
     """Creates a directory that contains only the given modules, and returns its path.

@@ -30,8 +30,8 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Span
     from mrcore.storage.inputs.mapped import FileState
 
-_NUMBER = struct.Struct("<Q")
-_TWO = struct.Struct("<QQ")
+_U64 = struct.Struct("<Q")
+_U64_PAIR = struct.Struct("<QQ")
 
 
 class SentFile(msgspec.Struct, frozen=True, array_like=True):
@@ -154,12 +154,12 @@ def decode_reference(spec: bytes) -> TaskReference | None:
     return msgspec.msgpack.decode(spec[len(_REFERENCE) :], type=TaskReference)
 
 
-def name_here(input_file: SentInput) -> bytes:
+def uploaded_input_name(input_file: SentInput) -> bytes:
     """Returns the name that an uploaded input file has in the job's directory on a worker."""
     return b"input-" + input_file.blob.encode()
 
 
-def state_here(input_file: SentInput) -> FileState | None:
+def local_input_state(input_file: SentInput) -> FileState | None:
     """Returns the local state of an input file, with the size that it had when the job was planned.
 
     Returns None if this machine does not have the file, or has a different file at that path.
@@ -175,7 +175,7 @@ def state_here(input_file: SentInput) -> FileState | None:
     return state_of(status)._replace(size=input_file.size) if is_same else None
 
 
-def placed(
+def localize_span(
     span: Span,
     input_file: SentInput | None,
     driver_host: str,
@@ -195,13 +195,13 @@ def placed(
     """
     if input_file is None:
         return span
-    if (state := state_here(input_file)) is not None:
+    if (state := local_input_state(input_file)) is not None:
         return msgspec.structs.replace(span, copy=input_file.place, state=state)
     if input_file.remote or input_file.blob:
         copy = (
             nearest_reference(input_file.remote)
             if input_file.remote
-            else os.path.join(directory, name_here(input_file))
+            else os.path.join(directory, uploaded_input_name(input_file))
         )
         return msgspec.structs.replace(span, copy=copy, state=None)
     raise local_fault(no_such_input(input_file, driver_host))
@@ -226,12 +226,12 @@ def no_such_input(sent: SentInput, host: str) -> InputError:
 def encode_tasks(tasks: Sequence[SentTask]) -> bytes:
     """Returns the blob with the tasks of a stage."""
     encoded = [msgspec.msgpack.encode(task) for task in tasks]
-    offset = _NUMBER.size * (len(tasks) + 2)
+    offset = _U64.size * (len(tasks) + 2)
     offsets = [offset]
     for task_bytes in encoded:
         offset += len(task_bytes)
         offsets.append(offset)
-    return b"".join([_NUMBER.pack(len(tasks)), struct.pack(f"<{len(offsets)}Q", *offsets), *encoded])
+    return b"".join([_U64.pack(len(tasks)), struct.pack(f"<{len(offsets)}Q", *offsets), *encoded])
 
 
 def read_task(tasks: bytes | mmap.mmap, number: int) -> bytes:
@@ -240,11 +240,11 @@ def read_task(tasks: bytes | mmap.mmap, number: int) -> bytes:
     Raises:
         CorruptionError: the blob is malformed, or has no task with this number.
     """
-    header_size = _NUMBER.size
-    entry_offset = _NUMBER.size * (number + 1)
-    count = _NUMBER.unpack_from(tasks)[0] if len(tasks) >= header_size else 0
+    header_size = _U64.size
+    entry_offset = _U64.size * (number + 1)
+    count = _U64.unpack_from(tasks)[0] if len(tasks) >= header_size else 0
     start, stop = (
-        _TWO.unpack_from(tasks, entry_offset) if 0 <= number < count <= len(tasks) // header_size - 2 else (0, 0)
+        _U64_PAIR.unpack_from(tasks, entry_offset) if 0 <= number < count <= len(tasks) // header_size - 2 else (0, 0)
     )
     if not 0 < start < stop <= len(tasks):
         raise CorruptionError(f"the step's task list is corrupt or has no task {number}: submit the job again")

@@ -68,7 +68,7 @@ class TaskEnv:
         self.note = note
         self.skip = skip
         self.page = page
-        self._kept: Kept | None = None
+        self._reusable: Kept | None = None
         self._shared: dict[str, tuple[object, Any]] = {}
         self.contain: Callable[[Code], None] = lambda code: None
         self.folder = b""
@@ -85,8 +85,8 @@ class TaskEnv:
 
         Return it with :meth:`give` only if the task succeeded.
         """
-        reusable = self._kept
-        self._kept = None
+        reusable = self._reusable
+        self._reusable = None
         if reusable is not None and type(reusable) is kind and reusable.scheme == scheme:
             return reusable  # type: ignore[return-value]  # it is a K: `kind` is its class
         del reusable  # free its memory before allocating the replacement
@@ -94,11 +94,11 @@ class TaskEnv:
 
     def give(self, sink: Kept) -> None:
         """Keeps an object from :meth:`take`, which must be empty, for the next task."""
-        self._kept = sink
+        self._reusable = sink
 
     def free_kept(self) -> None:
         """Frees the object saved by :meth:`give`, but not the objects cached by :meth:`share`."""
-        self._kept = None
+        self._reusable = None
 
     def share(self, kind: str, scheme: object, make: Callable[[], T]) -> T:
         """Returns a read-only object that is cached across tasks, calling ``make`` if ``scheme`` has changed.
@@ -113,12 +113,12 @@ class TaskEnv:
 
     def drop(self) -> None:
         """Frees the memory that is kept for the next map task, for example because a reduce task begins."""
-        self._kept = None
+        self._reusable = None
         self._shared.clear()
 
     def file(self, name: bytes) -> bytes:
         """Returns the local path of a file that a spec names, which belongs to this job or to an earlier job."""
-        return os.path.join(self.folder, name_apart(name) if self.is_apart else name)
+        return os.path.join(self.folder, worker_copy_name(name) if self.is_apart else name)
 
     def located(self, span: Span) -> Span:
         """Returns the span with its local path if an earlier stage wrote its file, and otherwise unchanged."""
@@ -142,7 +142,7 @@ def traceparent_of(trace: Trace | None, attempt: AttemptId) -> str:
     return f"00-{trace_id}-{xxh3_64_hexdigest(f'{job}/{attempt}'.encode())}-0{is_sampled:d}"
 
 
-def name_apart(name: bytes) -> bytes:
+def worker_copy_name(name: bytes) -> bytes:
     """Returns the name of a file's copy in a remote worker's directory, given its name or path in a spec."""
     return name if b"/" not in name else b"copy-" + xxh3_128_hexdigest(name).encode()
 

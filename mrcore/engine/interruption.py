@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from types import FrameType
 
-ASKING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+TERMINATION_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 """Signals that ask a program to end. Terminals and supervisors send them to a whole process group."""
 
 INTERRUPT = signal.SIGURG
@@ -24,7 +24,7 @@ class Interrupted(BaseException):
     """Raised asynchronously in the thread that runs an attempt, when the attempt is cancelled."""
 
 
-def take_no_notice(number: int, frame: FrameType | None) -> None:
+def noop_signal_handler(number: int, frame: FrameType | None) -> None:
     """Does nothing; the handler for a signal that another process deals with.
 
     It is used instead of ``SIG_IGN``, which child programs would inherit. They do not inherit a handler.
@@ -32,7 +32,7 @@ def take_no_notice(number: int, frame: FrameType | None) -> None:
 
 
 @contextlib.contextmanager
-def uninterrupted(signals: tuple[signal.Signals, ...] = ASKING) -> Iterator[None]:
+def uninterrupted(signals: tuple[signal.Signals, ...] = TERMINATION_SIGNALS) -> Iterator[None]:
     """Defers signals to this thread until the block exits, so that cleanup code never sees half-finished setup.
 
     The block must be short. A signal may still arrive earlier if other threads do not block it.
@@ -50,7 +50,7 @@ def interruptible() -> Iterator[None]:
     """Unblocks termination signals for a long wait inside :func:`uninterrupted`. The block must clean up itself."""
     previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, ())
     try:
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, ASKING)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, TERMINATION_SIGNALS)
         yield
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)

@@ -105,7 +105,7 @@ def with_spans(spec: TaskSpec, change: Callable[[Span], Span]) -> TaskSpec:
     source = spec.source
     if not isinstance(source, TextSource | RowSource):
         return spec
-    return msgspec.structs.replace(spec, source=_placed(source, change))
+    return msgspec.structs.replace(spec, source=_map_source_spans(source, change))
 
 
 def with_modules(spec: TaskSpec, relocate: Callable[[tuple[bytes, ...]], tuple[bytes, ...]]) -> TaskSpec:
@@ -117,10 +117,10 @@ def with_modules(spec: TaskSpec, relocate: Callable[[tuple[bytes, ...]], tuple[b
     return msgspec.structs.replace(spec, operators=(msgspec.structs.replace(first, code=code), *others))
 
 
-def _placed(source: TextSource | RowSource, change: Callable[[Span], Span]) -> TextSource | RowSource:
+def _map_source_spans(source: TextSource | RowSource, change: Callable[[Span], Span]) -> TextSource | RowSource:
     """Returns the source with ``change`` applied to its spans, including those of a nested row source."""
     spans = tuple(map(change, source.spans))
     if isinstance(source, RowSource):
         return msgspec.structs.replace(source, spans=spans)
-    rows = None if source.rows is None else _placed(source.rows, change)
+    rows = None if source.rows is None else _map_source_spans(source.rows, change)
     return msgspec.structs.replace(source, spans=spans, rows=rows)

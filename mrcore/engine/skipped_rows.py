@@ -94,7 +94,7 @@ class SkipLog:
         self._skipped: list[tuple[int, SkippedRow]] = []  # (span number, row)
         self._size = 0
         self._spans = 0
-        self._goes_on = b""
+        self._continued_path = b""
         self._last = b""
         self._rows = -1
 
@@ -106,7 +106,7 @@ class SkipLog:
     def begin(self, path: bytes, *, goes_on: bool) -> None:
         """Starts a span of the file ``path``. ``goes_on`` means that it starts after the file's first row."""
         if not self._spans and goes_on:
-            self._goes_on = path
+            self._continued_path = path
         self._spans += 1
         self._last = path
         self._rows = -1
@@ -125,7 +125,9 @@ class SkipLog:
         if not self._spans and not self._skipped:
             return None
         self._skipped.sort(key=lambda entry: (entry[0], entry[1].at))
-        return SkipReport(tuple(first_rows(row for _, row in self._skipped)), self._goes_on, self._last, self._rows)
+        return SkipReport(
+            tuple(first_rows(row for _, row in self._skipped)), self._continued_path, self._last, self._rows
+        )
 
 
 def first_rows(skipped: Iterable[SkippedRow]) -> Iterator[SkippedRow]:

@@ -22,11 +22,11 @@ from mrcore.formats.row_form import Columnar
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.remote_files import find_object
 from mrcore.storage.intermediate.work_files import remove_output
-from mrcore.storage.outputs.part_list import FolderPart, beside, read_list
+from mrcore.storage.outputs.part_list import FolderPart, listed_part_path, read_list
 from mrcore.storage.outputs.partfile import PartWriter
 from mrcore.storage.stores import access
 from mrcore.storage.stores.object_reader import clear_cache
-from mrcore.storage.stores.read_ahead import announced, expecting
+from mrcore.storage.stores.read_ahead import announced, prefetching
 from mrcore.storage.stores.request_threads import in_parallel
 
 TYPE_CHECKING = False
@@ -56,7 +56,7 @@ def run_with_stores(run: Callable[[TaskSpec, TaskEnv], TaskResult], spec: TaskSp
     reserved_bytes = read_ahead_bytes(spec.memory) if ranges else 0
     window = reserved_bytes // FOOTERS_SHARE if is_columnar else reserved_bytes
     try:
-        with expecting([[byte_range] for byte_range in ranges], window):
+        with prefetching([[byte_range] for byte_range in ranges], window):
             sync = spec.sync and not spec.upload
             result = run(msgspec.structs.replace(spec, memory=spec.memory - reserved_bytes, sync=sync), env)
     finally:
@@ -99,7 +99,7 @@ def expect_chunks(
     window = 2 * min([ahead.window for ahead in announced.get()], default=0)
     chunks = [[footer.chunk(group, leaf) for leaf in leaves] for group in groups]
     ranges = [[(stored, chunk.start, chunk.start + chunk.size) for chunk in group_chunks] for group_chunks in chunks]
-    return expecting(ranges, window or READ_AHEAD_LEAST)
+    return prefetching(ranges, window or READ_AHEAD_LEAST)
 
 
 def _upload(spec: TaskSpec, result: TaskResult, env: TaskEnv) -> TaskResult:
@@ -108,7 +108,7 @@ def _upload(spec: TaskSpec, result: TaskResult, env: TaskEnv) -> TaskResult:
     parts = read_list(env.output) if getattr(spec.target, "is_list", False) else [single_part]
 
     def upload(part: FolderPart) -> FolderPart:
-        return upload_part(beside(env.output, part), part, spec.upload)
+        return upload_part(listed_part_path(env.output, part), part, spec.upload)
 
     is_small = all(part.size <= _PARALLEL_BYTES for part in parts)
     staged = []

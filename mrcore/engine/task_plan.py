@@ -76,7 +76,7 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.partitioner is not None or any(operator.calls_user for operator in operators)
 
     @property
-    def steps_behind_hooks(self) -> int:
+    def steps_after_hooks(self) -> int:
         """The number of trailing map steps that also receive the elements yielded by ``teardown``."""
         hooked_index = self._hooked_index()
         return 0 if hooked_index is None else len(self.operators) - hooked_index - 1
@@ -203,10 +203,10 @@ def read_plan(code: Code, path: bytes, definitions: LoadedDefinitions | None = N
     data, pickled = msgspec.msgpack.decode(read_part(path, code.size, code.check), type=tuple[bytes, bytes])
     user_objects: list[Any] = []
     if pickled:
-        from mrcore.engine.udf.module_files import find_modules
+        from mrcore.engine.udf.module_files import set_module_path
         from mrcore.engine.udf.pickling import load_program
 
-        find_modules(code.places)
+        set_module_path(code.places)
         user_objects = load_program(pickled, definitions)
 
     def decode(expected_type: type, value: Any) -> Any:

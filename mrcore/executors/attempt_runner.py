@@ -44,12 +44,12 @@ if TYPE_CHECKING:
     from mrcore.base.ids import Trace
     from mrcore.engine.record_page import RecordPage
     from mrcore.engine.spec import Library
-    from mrcore.executors.containment import Container
+    from mrcore.executors.containment import MemoryLimiter
     from mrcore.executors.user_modules import UserModules
     from mrcore.storage.intermediate.budget import DiskQuota
     from mrcore.wire.cluster_messages import StartAttempt
 
-_FINAL = (InputError, BudgetError, SerializationError, UsageError)
+_NON_RETRYABLE_ERRORS = (InputError, BudgetError, SerializationError, UsageError)
 """Errors that a retry would hit again."""
 
 
@@ -109,9 +109,9 @@ class Runner:
         self._slot = slot
         self._modules = modules
         self.has_user_code = False
-        self._container: Container | None = None
+        self._container: MemoryLimiter | None = None
         self._trace = trace
-        self._compared: set[Library] = set()
+        self._checked_libraries: set[Library] = set()
         self._moved: tuple[int, int] | None = None  # start and end time of moving the output to the driver's directory
 
     def run(self, start: StartAttempt, progress: Callable[[int], None], note: Callable[[str, str], None]) -> Outcome:
@@ -141,7 +141,7 @@ class Runner:
                 input_file.name: env.run_file(input_file.name.encode(), spec.partition, spec.keys)
                 for input_file in start.inputs
             }
-            if lost := _missing(input_paths, start.inputs):
+            if lost := _find_missing_inputs(input_paths, start.inputs):
                 text = f"{len(lost)} outputs of earlier tasks are lost, including {lost[0][0]}"
                 return Outcome(failure=FailureClass.CORRUPT_INPUT, error="CorruptionError", text=text, lost_inputs=lost)
             if spec.code is not None:
@@ -150,7 +150,7 @@ class Runner:
                     self._prepare_functions()
             name = str(start.attempt)
             env.output = env.file(name.encode())
-            env.runs = tuple([input_paths[input_file.name] for input_file in sorted(start.inputs, key=_place)])
+            env.runs = tuple([input_paths[input_file.name] for input_file in sorted(start.inputs, key=_input_sort_key)])
             # Verified outputs must be byte-identical on all workers, and buffers kept from earlier tasks could change
             # them.
             if start.is_checked:
@@ -161,19 +161,19 @@ class Runner:
                 self._compare_libraries(() if spec.code is None else spec.code.libraries, note)
             digest = b""
             if start.is_checked:
-                from mrcore.executors.checked_answers import answer_of  # only cluster workers need it
+                from mrcore.executors.checked_answers import comparable_result  # only cluster workers need it
 
-                result = answer_of(result, env.folder)
+                result = comparable_result(result, env.folder)
             if start.has_digests and result.check:
                 from mrcore.storage.outputs.output_digests import output_digest  # only cluster workers need it
 
                 digest = output_digest(env.output)
             if spec.folder is not None and result.check:
-                self._moved = _move(env.output, spec.folder)
+                self._moved = _move_to_driver(env.output, spec.folder)
             if env.disk is not None and self._quota is not None:
                 env.disk.close()  # on NFS, an open file would prevent removal of the job's directory
         except MrcoreError as error:
-            return self._failed(start, error, input_paths)
+            return self._failure_outcome(start, error, input_paths)
         except Exception as error:  # a bug in mrcore: report it to the coordinator
             text = clipped(plain_text(f"{type(error).__name__}: {error}"), TEXT_MAX)
             return Outcome(failure=FailureClass.DEFECT, text=text, traceback=_traceback())
@@ -226,9 +226,9 @@ class Runner:
             self._modules.prepare()
         if self._container is None:
             from mrcore.engine.udf.loaded_definitions import LoadedDefinitions  # native jobs need neither
-            from mrcore.executors.containment import Container
+            from mrcore.executors.containment import MemoryLimiter
 
-            self._container = Container()
+            self._container = MemoryLimiter()
             self._env.contain = self._container.contain
             self._env.definitions = LoadedDefinitions()
         open_standard()  # an earlier user function may have closed the standard descriptors
@@ -236,11 +236,11 @@ class Runner:
     def _compare_libraries(self, libraries: tuple[Library, ...], note: Callable[[str, str], None]) -> None:
         """Reports libraries loaded since the last attempt whose version here differs from the driver's."""
         if unchecked := [
-            library for library in libraries if library[0] in sys.modules and library not in self._compared
+            library for library in libraries if library[0] in sys.modules and library not in self._checked_libraries
         ]:
             from mrcore.engine.python.libraries import differences
 
-            self._compared.update(unchecked)
+            self._checked_libraries.update(unchecked)
             for difference in differences(unchecked):
                 note("log", OTHER_VERSION + "\0".join(difference))
 
@@ -252,17 +252,17 @@ class Runner:
         if self._modules is not None:
             self._modules.end_job()
 
-    def _failed(self, start: StartAttempt, error: MrcoreError, paths: Mapping[str, bytes]) -> Outcome:
+    def _failure_outcome(self, start: StartAttempt, error: MrcoreError, paths: Mapping[str, bytes]) -> Outcome:
         """Converts an attempt's error into an outcome, checking whether a missing or corrupt input caused it."""
         lost: tuple[tuple[str, LossReason], ...] = ()
         inputs = start.inputs if paths else ()  # the attempt may have failed before resolving its input paths
         if isinstance(error, CorruptionError):
-            lost = _missing(paths, inputs) or _damaged(paths, inputs)
+            lost = _find_missing_inputs(paths, inputs) or _find_corrupt_inputs(paths, inputs)
         elif isinstance(error, InputError):  # an upstream output discarded after the task started is not bad user input
-            lost = _missing(paths, inputs)
+            lost = _find_missing_inputs(paths, inputs)
         record = getattr(error, "record", None)
         return Outcome(
-            failure=FailureClass.CORRUPT_INPUT if lost else class_of(error),
+            failure=FailureClass.CORRUPT_INPUT if lost else classify_failure(error),
             error=class_name(error),
             text=clipped(plain_text(str(error)), TEXT_MAX),
             user_traceback=clipped(plain_text(getattr(error, "user_traceback", "")), TRACEBACK_MAX),
@@ -273,7 +273,7 @@ class Runner:
         )
 
 
-def class_of(error: MrcoreError) -> FailureClass:
+def classify_failure(error: MrcoreError) -> FailureClass:
     """Returns an error's failure class, which determines whether the scheduler retries the task."""
     if isinstance(error, UserCodeError) or (isinstance(error, BadRecordError) and error.record is not None):
         return FailureClass.USER_CODE
@@ -281,7 +281,7 @@ def class_of(error: MrcoreError) -> FailureClass:
         return FailureClass.DISK_FULL
     if isinstance(error, BudgetError) and isinstance(error.__cause__, MemoryError):
         return FailureClass.OUT_OF_MEMORY
-    if isinstance(error, _FINAL) or (isinstance(error, OutputExistsError) and error.is_final):
+    if isinstance(error, _NON_RETRYABLE_ERRORS) or (isinstance(error, OutputExistsError) and error.is_final):
         return FailureClass.BAD_INPUT
     return FailureClass.DEFECT
 
@@ -290,7 +290,9 @@ def is_local_fault(error: MrcoreError) -> bool:
     """Whether an otherwise fatal error may be specific to this machine's disk, libraries or object store access."""
     if isinstance(error, DiskFullError):
         return True
-    return class_of(error) is FailureClass.BAD_INPUT and (error._is_local or isinstance(error.__cause__, ImportError))
+    return classify_failure(error) is FailureClass.BAD_INPUT and (
+        error._is_local or isinstance(error.__cause__, ImportError)
+    )
 
 
 def _find_mark(driver_directory: tuple[bytes, bytes, bytes]) -> os.stat_result | None:
@@ -301,7 +303,7 @@ def _find_mark(driver_directory: tuple[bytes, bytes, bytes]) -> os.stat_result |
         return find_mark(MarkedFolder(*driver_directory))
 
 
-def _move(output: bytes, driver_directory: tuple[bytes, bytes, bytes]) -> tuple[int, int] | None:
+def _move_to_driver(output: bytes, driver_directory: tuple[bytes, bytes, bytes]) -> tuple[int, int] | None:
     """Moves a finished output into the driver's directory.
 
     Returns the start and end time of the move, or None if the directory is not visible on this machine.
@@ -316,13 +318,15 @@ def _move(output: bytes, driver_directory: tuple[bytes, bytes, bytes]) -> tuple[
     return began_ns, time.monotonic_ns()
 
 
-def _place(input_file: InputFile) -> tuple[int, int]:
+def _input_sort_key(input_file: InputFile) -> tuple[int, int]:
     """Returns the stage and task that produced an input file."""
     _, stage, task, _ = parse_attempt(input_file.name)
     return stage, task
 
 
-def _missing(paths: Mapping[str, bytes], inputs: tuple[InputFile, ...]) -> tuple[tuple[str, LossReason], ...]:
+def _find_missing_inputs(
+    paths: Mapping[str, bytes], inputs: tuple[InputFile, ...]
+) -> tuple[tuple[str, LossReason], ...]:
     """Returns the name and loss reason of each input file that is missing or has the wrong size."""
     lost = []
     for input_file in inputs:
@@ -336,7 +340,9 @@ def _missing(paths: Mapping[str, bytes], inputs: tuple[InputFile, ...]) -> tuple
     return tuple(lost)
 
 
-def _damaged(paths: Mapping[str, bytes], inputs: tuple[InputFile, ...]) -> tuple[tuple[str, LossReason], ...]:
+def _find_corrupt_inputs(
+    paths: Mapping[str, bytes], inputs: tuple[InputFile, ...]
+) -> tuple[tuple[str, LossReason], ...]:
     """Returns the name and loss reason of each input file with a wrong checksum. Reads every input in full."""
     corrupt = []
     for input_file in inputs:
@@ -347,13 +353,13 @@ def _damaged(paths: Mapping[str, bytes], inputs: tuple[InputFile, ...]) -> tuple
                 checksum = ""
             is_intact = checksum == input_file.check.hex()
         else:  # a slice of a run file has only its internal checksums
-            is_intact = _is_sound(paths[input_file.name])
+            is_intact = _is_run_file_intact(paths[input_file.name])
         if not is_intact:
             corrupt.append((input_file.name, LossReason.CORRUPT))
     return tuple(corrupt)
 
 
-def _is_sound(path: bytes) -> bool:
+def _is_run_file_intact(path: bytes) -> bool:
     """Whether a run file's footer and all its blocks can be read and pass their checksums."""
     try:
         with RunReader(path) as reader:

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskResult
 
 
-def answer_of(result: TaskResult, folder: bytes) -> TaskResult:
+def comparable_result(result: TaskResult, folder: bytes) -> TaskResult:
     """Returns a task result without its machine-specific statistics and paths.
 
     Args:

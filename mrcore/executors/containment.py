@@ -50,17 +50,17 @@ def _sources_bytes() -> int:
     return SOURCE_BYTES if SOURCES_VARIABLE in os.environ else 0
 
 
-class Container:
+class MemoryLimiter:
     """Manages this process's memory limit, starting with a job's first task that has user functions."""
 
     def __init__(self) -> None:
-        self._before_bytes = 0
+        self._baseline_bytes = 0
 
     def contain(self, code: Code) -> None:
         """Sets the memory limit. Call this after loading the user functions and before calling any of them."""
         if code.memory:
-            self._before_bytes = self._before_bytes or resources.data_bytes() - mapped_bytes()
-            limit_others(self._before_bytes + code.memory + LOADED_BYTES + _stores_bytes() + _sources_bytes())
+            self._baseline_bytes = self._baseline_bytes or resources.data_bytes() - mapped_bytes()
+            limit_others(self._baseline_bytes + code.memory + LOADED_BYTES + _stores_bytes() + _sources_bytes())
             return
         limit_others(0)
         if code.ceiling:

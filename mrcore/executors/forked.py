@@ -6,14 +6,14 @@ import os
 import signal
 import threading
 
-from mrcore.engine.interruption import ASKING
+from mrcore.engine.interruption import TERMINATION_SIGNALS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
 
-class SignalsGivenBack:
+class ForkSignalReset:
     """Removes mrcore's signal handlers in all processes that are forked from this one from now on.
 
     A thread blocks the termination signals while it forks. Otherwise the child would lose a signal that arrives before
@@ -26,13 +26,15 @@ class SignalsGivenBack:
 
     def __init__(self, is_ours: Callable[[object], bool], numbers: Iterable[int]) -> None:
         self._is_ours = is_ours
-        self._numbers = (*ASKING, *numbers)
+        self._numbers = (*TERMINATION_SIGNALS, *numbers)
         self._blocked: dict[int, set[int]] = {}  # each forking thread's previous signal mask
-        os.register_at_fork(before=self._block, after_in_parent=self._unblock, after_in_child=self._give_back)
+        os.register_at_fork(
+            before=self._block, after_in_parent=self._unblock, after_in_child=self._restore_default_handlers
+        )
 
     def _block(self) -> None:
         """Blocks the termination signals before a fork, and saves the thread's signal mask."""
-        self._blocked[threading.get_ident()] = signal.pthread_sigmask(signal.SIG_BLOCK, ASKING)
+        self._blocked[threading.get_ident()] = signal.pthread_sigmask(signal.SIG_BLOCK, TERMINATION_SIGNALS)
 
     def _unblock(self) -> None:
         """Restores the signal mask that the thread had before the fork."""
@@ -40,7 +42,7 @@ class SignalsGivenBack:
         if blocked is not None:
             signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
 
-    def _give_back(self) -> None:
+    def _restore_default_handlers(self) -> None:
         """Replaces mrcore's signal handlers with the defaults in a forked child, and unblocks the signals."""
         for number in self._numbers:
             if self._is_ours(signal.getsignal(number)):

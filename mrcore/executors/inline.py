@@ -114,7 +114,7 @@ class Inline:
         watcher.say(AttemptBegan(attempt, ""))
         token = MEMORY_OUTPUT.set((env.output, step.memory_parts))
         try:
-            result = self._try(spec, env)
+            result = self._run_with_skips(spec, env)
         except JobCancelledError:
             raise
         except MrcoreError as error:
@@ -125,13 +125,13 @@ class Inline:
         watcher.say(AttemptEnded(attempt, "", "committed", numbers=numbers_of(result)))
         return result
 
-    def _try(self, spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    def _run_with_skips(self, spec: TaskSpec, env: TaskEnv) -> TaskResult:
         """Runs a task, retrying after a bad record and skipping records that fail twice, up to the job's limit."""
         failure_counts: Counter[tuple[bytes, int]] = Counter()
         env.skip = ()
         while True:
             try:
-                with _input_kept_apart(spec), self._variables_set():
+                with _stdin_hidden_from_subprocesses(spec), self._variables_set():
                     return run_task(spec, env)
             except (UserCodeError, BadRecordError) as error:
                 if error.record is None or not self._skips_left:
@@ -176,12 +176,12 @@ class Inline:
 
 
 @contextlib.contextmanager
-def _input_kept_apart(spec: TaskSpec) -> Iterator[None]:
+def _stdin_hidden_from_subprocesses(spec: TaskSpec) -> Iterator[None]:
     """Hides standard input from the subprocesses of user functions, if the task itself reads it."""
     if spec.code is not None and any(span.path == STDIN for span in spec.spans):
         with contextlib.ExitStack() as stack:
             with reading(b"standard input"):
-                stack.enter_context(standard_input.kept_apart())
+                stack.enter_context(standard_input.stdin_hidden())
             yield
     else:
         yield

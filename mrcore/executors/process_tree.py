@@ -31,7 +31,7 @@ def kill(pids: Iterable[int], number: int = signal.SIGKILL) -> None:
             os.kill(pid, number)
 
 
-def below(pid: int, spared: Collection[int] = ()) -> list[int]:
+def live_descendants(pid: int, spared: Collection[int] = ()) -> list[int]:
     """Returns the live descendants of a process, excluding the ``spared`` processes and their descendants.
 
     Returns an empty list if this process has no free descriptor with which to read /proc.
@@ -45,7 +45,7 @@ def below(pid: int, spared: Collection[int] = ()) -> list[int]:
     return [descendant for descendant in descendants if resources.process_state(descendant) not in _ENDED]
 
 
-def kill_below(pid: int, spared: Collection[int] = ()) -> None:
+def kill_descendants(pid: int, spared: Collection[int] = ()) -> None:
     """Kills all descendants of a process, including orphans that it adopts during the call.
 
     Args:
@@ -53,21 +53,21 @@ def kill_below(pid: int, spared: Collection[int] = ()) -> None:
         spared: processes to leave running, together with their descendants.
     """
     for _ in range(_ROUNDS_MAX):
-        descendants = below(pid, spared)
+        descendants = live_descendants(pid, spared)
         if not descendants:
             return
         kill(descendants)
         time.sleep(0.001)
 
 
-def _let_tracker_end(own_pid: int, spared: Collection[int]) -> None:
+def _await_resource_tracker(own_pid: int, spared: Collection[int]) -> None:
     """Waits for multiprocessing's resource tracker, which removes leaked shared memory and then exits by itself."""
     tracker = getattr(sys.modules.get("multiprocessing.resource_tracker"), "_resource_tracker", None)
     pid = getattr(tracker, "_pid", None)
     pipe = getattr(tracker, "_fd", None)
     if not isinstance(pid, int) or not isinstance(pipe, int):
         return
-    kill_below(own_pid, {*spared, pid})  # other descendants would keep the tracker's pipe open
+    kill_descendants(own_pid, {*spared, pid})  # other descendants would keep the tracker's pipe open
     with contextlib.suppress(OSError):
         os.close(pipe)
         for _ in range(_ROUNDS_MAX):
@@ -88,13 +88,13 @@ def adopt_all() -> Callable[[], None]:
     from mrcore.kernels.system.process import adopt_orphans
 
     own_pid = os.getpid()
-    preexisting = below(own_pid)
+    preexisting = live_descendants(own_pid)
     adopt_orphans()
 
     def end() -> None:
         if os.getpid() == own_pid:
-            _let_tracker_end(own_pid, preexisting)
-            kill_below(own_pid, preexisting)
+            _await_resource_tracker(own_pid, preexisting)
+            kill_descendants(own_pid, preexisting)
             with contextlib.suppress(ChildProcessError):  # reap the zombies to free their process table entries
                 while os.waitpid(-1, os.WNOHANG)[0]:
                     pass

@@ -64,7 +64,7 @@ def fork_worker(release: Callable[[], None]) -> WorkerProcess:
 
     channel = WorkerChannel()
     try:
-        pid = _fork(*channel.theirs, worker_variables({}), release)
+        pid = _fork(*channel.worker_fds, worker_variables({}), release)
     except BaseException:
         channel.close()
         raise

@@ -44,7 +44,7 @@ class Question(msgspec.Struct, frozen=True):
     main_module: str = ""
 
     @property
-    def is_asked(self) -> bool:
+    def expects_answer(self) -> bool:
         """Whether a schema or splitters are requested, either of which needs pyarrow."""
         return self.form is not None or bool(self.keys)
 
@@ -110,7 +110,7 @@ def decode_answer(payload: bytes) -> Answer:
     return reply
 
 
-def names_clones(payload: bytes) -> bool:
+def is_clone_list(payload: bytes) -> bool:
     """Whether a frame from a worker lists the pids of clones, rather than holding an answer."""
     return payload.startswith(MARK)
 

@@ -22,22 +22,22 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
 LOG_BYTES_MAX = 64 << 20
-FREE_BYTES_LEAST = 256 << 10
+LOG_FREE_BYTES_MIN = 256 << 10
 """A log is not written if its file system has less free space than this, so a printing subprocess never hits ENOSPC."""
 
-_CUT = b"\n[mrcore: this log is full; what was printed from here on is left out]\n"
+_TRUNCATION_NOTICE = b"\n[mrcore: this log is full; what was printed from here on is left out]\n"
 
 
 class TaskLog:
     """Redirects this process's standard output and standard error to a log file."""
 
     def __init__(self) -> None:
-        self._own = os.dup(2)
+        self._original_stderr = os.dup(2)
         self._is_file = False
         self._is_full = False
         self._full_bytes = 0  # size of the file, once it is full
 
-    def take_streams(self) -> None:
+    def install_streams(self) -> None:
         """Replaces ``sys.stdout`` and ``sys.stderr``, so that ``print`` never fails.
 
         The new streams are line-buffered, because a killed process does not flush its buffers.
@@ -47,7 +47,7 @@ class TaskLog:
             if isinstance(old, io.TextIOWrapper):
                 with contextlib.suppress(OSError):
                     old.flush()
-                raw = io.BufferedWriter(_Descriptor(fd, self.give_up))
+                raw = io.BufferedWriter(_Descriptor(fd, self.fall_back_to_stderr))
                 stream = io.TextIOWrapper(raw, old.encoding, old.errors, line_buffering=True)
                 setattr(sys, name, stream)
                 setattr(sys, f"__{name}__", stream)
@@ -61,20 +61,20 @@ class TaskLog:
             try:
                 fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
             except OSError:
-                self.give_up()
+                self.fall_back_to_stderr()
                 return
             if _has_space(fd):
-                self._to(fd)
+                self._redirect_to(fd)
             else:
-                self.give_up()
+                self.fall_back_to_stderr()
             os.close(fd)
         else:
-            self._to(self._own)
+            self._redirect_to(self._original_stderr)
 
-    def give_up(self) -> None:
+    def fall_back_to_stderr(self) -> None:
         """Redirects output to the original standard error, because the log file is unwritable or was closed."""
         self._is_file = False
-        self._to(self._own)
+        self._redirect_to(self._original_stderr)
 
     def position(self) -> int:
         """Flushes the streams and returns the log file's size in bytes, or 0 if there is no log file."""
@@ -98,16 +98,16 @@ class TaskLog:
             return
         if self._size() > LOG_BYTES_MAX:
             with contextlib.suppress(OSError):  # the disk may be full
-                os.write(1, _CUT)
+                os.write(1, _TRUNCATION_NOTICE)
             self._full_bytes = self._size()
             self._is_full = True
             null_fd = os.open(os.devnull, os.O_WRONLY | os.O_CLOEXEC)
-            self._to(null_fd)
+            self._redirect_to(null_fd)
             os.close(null_fd)
         elif not _has_space(1):
-            self.give_up()
+            self.fall_back_to_stderr()
 
-    def _to(self, fd: int) -> None:
+    def _redirect_to(self, fd: int) -> None:
         """Points standard output and standard error at ``fd``."""
         os.dup2(fd, 1)
         os.dup2(fd, 2)
@@ -119,7 +119,10 @@ class TaskLog:
 
 
 class _Descriptor(io.FileIO):
-    """A raw stdout or stderr stream. After a write error it calls ``give_up``, retries once, then drops the data."""
+    """A raw stdout or stderr stream.
+
+    After a write error it calls ``fall_back_to_stderr``, retries once, then drops the data.
+    """
 
     def __init__(self, fd: int, give_up: Callable[[], None]) -> None:
         super().__init__(fd, "w", closefd=False)
@@ -147,4 +150,4 @@ def _has_space(fd: int) -> bool:
         fs_stat = os.fstatvfs(fd)
     except OSError:  # a user function closed the descriptor, or the call is unsupported
         return True
-    return fs_stat.f_bavail * fs_stat.f_frsize >= FREE_BYTES_LEAST
+    return fs_stat.f_bavail * fs_stat.f_frsize >= LOG_FREE_BYTES_MIN

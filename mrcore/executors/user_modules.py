@@ -16,7 +16,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.udf.interpreter_settings import InterpreterSettings
 
-GROWTH_COLLECTED = 64 << 20  # collect garbage only after a job that grew the process by more bytes than this
+GC_GROWTH_BYTES_MIN = 64 << 20  # collect garbage only after a job that grew the process by more bytes than this
 
 _LIBRARY = os.path.dirname(os.__file__) + os.sep
 """The standard library's directory. ``sys.prefix`` would cover too much, because for a system's Python it is /usr."""
@@ -32,7 +32,7 @@ class UserModules:
     def __init__(self) -> None:
         self._seen = 0  # len(sys.modules) at the last scan
         self.is_prepared = False
-        self._written: dict[str, int] = {}  # modification time by module path
+        self._mtimes_ns: dict[str, int] = {}  # modification time by module path
         self._settings: InterpreterSettings | None = None  # saved before the current job's functions were loaded
         self._data_bytes = 0  # the process's data size before the current job's functions were loaded
 
@@ -40,10 +40,10 @@ class UserModules:
         """Sets up the module finder and ``__main__``, and saves interpreter settings, before user functions load."""
         if not self.is_prepared:
             from mrcore.engine.udf.module_files import module_finder
-            from mrcore.engine.udf.user_main import stand_in
+            from mrcore.engine.udf.user_main import install_worker_main
 
             module_finder()
-            stand_in()
+            install_worker_main()
             self.is_prepared = True
         if self._settings is None:
             from mrcore.engine.udf.interpreter_settings import interpreter_settings
@@ -59,7 +59,7 @@ class UserModules:
         self._settings = None
         # Functions and their globals form reference cycles, so a large model would stay in memory while the next job
         # loads its own.
-        if resources.data_bytes() - self._data_bytes > GROWTH_COLLECTED:
+        if resources.data_bytes() - self._data_bytes > GC_GROWTH_BYTES_MIN:
             gc.collect()
 
     def note(self) -> None:
@@ -72,8 +72,8 @@ class UserModules:
         self._seen = len(sys.modules)
         for module in list(sys.modules.values()):
             path = getattr(module, "__file__", None)
-            if isinstance(path, str) and path not in self._written and not _is_installed(path):
-                self._written[path] = _when_written(path)
+            if isinstance(path, str) and path not in self._mtimes_ns and not _is_installed(path):
+                self._mtimes_ns[path] = _mtime_ns(path)
 
     def has_job_file(self) -> bool:
         """Whether a job file has run in this process. Its globals belong to that job, and a rerun may be unsafe."""
@@ -85,7 +85,7 @@ class UserModules:
 
     def are_edited(self) -> bool:
         """Whether the file of any loaded user module has changed since it was loaded."""
-        return any(_when_written(path) != mtime_ns for path, mtime_ns in self._written.items())
+        return any(_mtime_ns(path) != mtime_ns for path, mtime_ns in self._mtimes_ns.items())
 
 
 def _is_installed(path: str) -> bool:
@@ -93,7 +93,7 @@ def _is_installed(path: str) -> bool:
     return path.startswith(_LIBRARY) or "/site-packages/" in path or "/dist-packages/" in path
 
 
-def _when_written(path: str) -> int:
+def _mtime_ns(path: str) -> int:
     """Returns a file's modification time in nanoseconds, or 0 if the file is inaccessible."""
     try:
         return os.stat(path).st_mtime_ns

@@ -35,18 +35,18 @@ import threading
 
 from mrcore import resources
 from mrcore.base.ids import FileKind, kind_of_file
-from mrcore.engine.interruption import INTERRUPT, take_no_notice
+from mrcore.engine.interruption import INTERRUPT, noop_signal_handler
 from mrcore.engine.record_page import RECORD_PAGE_BYTES, RecordPage
 from mrcore.executors.attach import FREE, Attach, decode_attach
-from mrcore.executors.forked import SignalsGivenBack
+from mrcore.executors.forked import ForkSignalReset
 from mrcore.executors.job_modules import BY_PYARROW, EVERY_JOB, PYARROW, load_module, warm_up
 from mrcore.executors.process_state import process_state
 from mrcore.executors.questions import CLONES_MAX, MARK, answer, decode_question, encode_clones
 from mrcore.executors.task_log import TaskLog
 from mrcore.executors.user_modules import UserModules
 from mrcore.executors.worker_process import MARK_VARIABLE
-from mrcore.executors.worker_shutdown import depart
-from mrcore.executors.worker_startup import bind_to, take_no_requests
+from mrcore.executors.worker_shutdown import exit_worker
+from mrcore.executors.worker_startup import bind_to, ignore_termination_signals
 from mrcore.formats.arrow.arrow_library import NumPy
 from mrcore.kernels.system.process import clone, die_with_parent, end_children, mark_process
 from mrcore.net.unix_socket import connect, receive_with_descriptors
@@ -69,15 +69,15 @@ class Worker:
         self._control = control
         self._page = page
         self._parent = os.getppid()
-        self._passed: list[int] = []  # descriptors received with a request for clones
+        self._received_fds: list[int] = []  # descriptors received with a request for clones
         self._log = TaskLog()
-        self._log.take_streams()
+        self._log.install_streams()
         self._session = -1
         self._modules = UserModules()
         self._state = process_state()
         self._pid = os.getpid()
         self._forks_in_main_thread = False
-        SignalsGivenBack(_is_ours, (INTERRUPT,))
+        ForkSignalReset(_is_ours, (INTERRUPT,))
         os.register_at_fork(before=self._note_fork, after_in_child=self._detach)
 
     def serve(self) -> None:
@@ -86,7 +86,7 @@ class Worker:
         while data := self._receive():
             for payload in frames.feed(data):
                 if not payload.startswith(MARK):
-                    self._work_for(decode_attach(payload))
+                    self._serve_job(decode_attach(payload))
                     self._control.sendall(FREE)
                 elif not self._answer(payload):
                     frames = FrameDecoder()  # this is a new clone: drop data that was sent to the original
@@ -95,7 +95,7 @@ class Worker:
     def _receive(self) -> bytes:
         """Returns the next bytes from the parent, and saves any descriptors that came with them."""
         data, fds = receive_with_descriptors(self._control, 1 << 16, 2 * CLONES_MAX)
-        self._passed += fds
+        self._received_fds += fds
         return data
 
     def _answer(self, payload: bytes) -> bool:
@@ -106,9 +106,9 @@ class Worker:
         question = decode_question(payload)
         if question.main_module:
             self._hand_over(question.main_module)
-        received_fds = self._passed
-        self._passed = []
-        modules = (PYARROW,) if question.is_asked else question.modules
+        received_fds = self._received_fds
+        self._received_fds = []
+        modules = (PYARROW,) if question.expects_answer else question.modules
         for name in modules:
             self._load(name)
         clone_channels = list(zip(question.clones, received_fds[::2], received_fds[1::2], strict=True))
@@ -132,9 +132,9 @@ class Worker:
         for fd in received_fds:
             os.close(fd)
         self._control.sendall(encode_frame(encode_clones([])))
-        if question.is_asked:
+        if question.expects_answer:
             self._control.sendall(encode_frame(answer(question)))
-            self._load_more()
+            self._preload_while_idle()
         return True
 
     def _hand_over(self, name: str) -> None:
@@ -145,7 +145,7 @@ class Worker:
         gc.enable()
         self._control.sendall(FREE)
         module.serve(self._control)
-        depart(0)
+        exit_worker(0)
 
     def _load(self, name: str) -> None:
         """Preloads a module. pyarrow is loaded with NumPy only if user functions have run in this process."""
@@ -165,9 +165,9 @@ class Worker:
             sys.modules["random"].seed()  # otherwise user functions would get the same numbers in all clones
         self._state = self._state._replace(variables=self._state.variables | {MARK_VARIABLE: mark})
         if not bind_to(self._parent):
-            depart(0)
+            exit_worker(0)
 
-    def _load_more(self) -> None:
+    def _preload_while_idle(self) -> None:
         """Preloads modules that the coming job will need, until a message from the parent arrives."""
         poll = select.poll()
         poll.register(self._control, select.POLLIN)
@@ -176,7 +176,7 @@ class Worker:
                 return
             self._load(name)
 
-    def _work_for(self, attach: Attach) -> None:
+    def _serve_job(self, attach: Attach) -> None:
         """Connects to a job's coordinator and runs its attempts until the connection ends.
 
         Exits the process if it is unfit for this job, or if the job leaves it unfit for reuse. The parent then starts a
@@ -191,11 +191,11 @@ class Worker:
         if attach.cwd:
             os.chdir(attach.cwd)
         if self._modules.are_edited():
-            depart(0)  # a user module was edited, and only a new process loads the new version
+            exit_worker(0)  # a user module was edited, and only a new process loads the new version
         if attach.has_functions and self._modules.has_job_file():
-            depart(0)  # the job file must run again in a new process, since its settings may have changed
+            exit_worker(0)  # the job file must run again in a new process, since its settings may have changed
         if attach.has_functions and NumPy.is_missing:
-            depart(0)  # pyarrow was loaded without NumPy, which user functions need
+            exit_worker(0)  # pyarrow was loaded without NumPy, which user functions need
         NumPy.is_wanted = attach.has_functions
         self._log.direct(attach.log)
         quota = None if attach.disk is None else DiskQuota(*attach.disk)
@@ -221,7 +221,8 @@ class Worker:
         # Object store threads do not count, because they exit when idle.
         threads = [thread for thread in threading.enumerate() if thread.name != "mrcore-store"]
         if end_children() or len(threads) > 1 or (runner.has_user_code and self._state != process_state()):
-            depart(0)  # user functions left processes, threads or changed settings: the next job needs a clean process
+            # User functions left processes, threads or changed settings: the next job needs a clean process.
+            exit_worker(0)
         self._log.direct(b"")
 
     def _note_fork(self) -> None:
@@ -262,7 +263,7 @@ def _is_ours(handler: object) -> bool:
     """Whether a signal handler was installed by mrcore."""
     from mrcore.executors.worker_client import WorkerClient
 
-    return handler is take_no_notice or isinstance(getattr(handler, "__self__", None), WorkerClient)
+    return handler is noop_signal_handler or isinstance(getattr(handler, "__self__", None), WorkerClient)
 
 
 def _map_page(fd: int) -> RecordPage:
@@ -288,7 +289,7 @@ def run(control: int, page_fd: int, parent: int, *, has_stream: bool) -> None:
         has_stream: whether standard input is the input of a job.
     """
     gc.disable()  # until the first job: imported objects stay alive, so scanning them is wasted work
-    take_no_requests()
+    ignore_termination_signals()
     if not bind_to(parent):
         return
     os.set_inheritable(control, False)

@@ -23,7 +23,7 @@ from socket import SHUT_RDWR
 from mrcore.base.ids import AttemptId, FailureClass, parse_attempt
 from mrcore.engine.interruption import INTERRUPT, Interrupted
 from mrcore.executors.attempt_runner import Outcome, Runner
-from mrcore.executors.worker_shutdown import depart, let_dead_go
+from mrcore.executors.worker_shutdown import exit_worker, reap_old_zombies
 from mrcore.net.process_clock import process_clock
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.cluster_fields import TEXT_MAX, NoteKind, RunningAttempt, clipped
@@ -61,14 +61,15 @@ class WorkerClient:
         self._runner = runner
         self._log = log
         self._pid = os.getpid()
-        self._sending = threading.Lock()
+        self._send_lock = threading.Lock()
         self._frames = StampedFrames(process_clock(), FROM_COORDINATOR_BYTES_MAX)
         self._generation = 0
         self._heartbeat_s = 1.0
         self._sequence = 0
         self._starts: queue.SimpleQueue[wire.StartAttempt | None] = queue.SimpleQueue()
         self._waiting: dict[AttemptId, wire.StartAttempt] = {}  # attempts whose inputs are not all known
-        self._wanted: dict[AttemptId, int] = {}  # when each attempt was received, until it ends or is cancelled
+        # When each attempt was received, until it ends or is cancelled.
+        self._active_attempts: dict[AttemptId, int] = {}
         self._current: AttemptId | None = None
         self._interruptible = False
         self._consumed = 0
@@ -86,7 +87,7 @@ class WorkerClient:
         attach = self._attach
         self._send(wire.Register(attach.name, 0, attach.slots, attach.memory_bytes, "localhost", ()))
         previous_handler = signal.signal(INTERRUPT, self._on_interrupt)
-        listener = threading.Thread(target=self._mind, args=(leftover,), name="mrcore-listener", daemon=True)
+        listener = threading.Thread(target=self._listen_or_exit, args=(leftover,), name="mrcore-listener", daemon=True)
         listener.start()
         try:
             while (start := self._starts.get()) is not None:
@@ -101,30 +102,30 @@ class WorkerClient:
         generation = start.generation
         self._current = attempt
         self._consumed = 0
-        received_ns = self._wanted.get(attempt, 0)
+        received_ns = self._active_attempts.get(attempt, 0)
         log_start = self._log.position()
         started_ns = time.monotonic_ns()
         try:
             try:
                 self._interruptible = True
-                if attempt not in self._wanted:
+                if attempt not in self._active_attempts:
                     raise Interrupted
-                outcome = self._runner.run(start, self._count, self._note)
+                outcome = self._runner.run(start, self._add_progress, self._note)
             finally:
                 self._interruptible = False
         except Interrupted:
             outcome = self._runner.stopped(start)
-            if attempt in self._wanted:  # not cancelled, so a user function raised Interrupted itself
+            if attempt in self._active_attempts:  # not cancelled, so a user function raised Interrupted itself
                 text = "a function raised the exception that cancels an attempt: raise a different one"
                 outcome = Outcome(failure=FailureClass.USER_CODE, error="UserCodeError", text=text)
         self._current = None
-        self._wanted.pop(attempt, None)
+        self._active_attempts.pop(attempt, None)
         log_range = (log_start, self._log.position())
-        self._say(
+        self._report_outcome(
             outcome, attempt, generation, log_range, self._runner.take_spans(received_ns or started_ns, started_ns)
         )
 
-    def _say(
+    def _report_outcome(
         self, outcome: Outcome, attempt: AttemptId, generation: int, printed: tuple[int, int], spans: Spans
     ) -> None:
         """Sends the coordinator any lost inputs, followed by the attempt's result or failure."""
@@ -167,7 +168,7 @@ class WorkerClient:
                 )
             )
 
-    def _count(self, count: int) -> None:
+    def _add_progress(self, count: int) -> None:
         """Adds to the input bytes that the current attempt has consumed, which heartbeats report."""
         self._consumed += count
 
@@ -178,7 +179,7 @@ class WorkerClient:
 
     def _on_interrupt(self, number: int, frame: object) -> None:
         """Handles the interrupt signal by raising Interrupted, once, if the current attempt was cancelled."""
-        if self._interruptible and self._current not in self._wanted:
+        if self._interruptible and self._current not in self._active_attempts:
             self._interruptible = False
             raise Interrupted
 
@@ -190,11 +191,11 @@ class WorkerClient:
             os._exit(1)
         data = self._frames.encode(FROM_WORKER.encode(message))
         try:
-            with self._sending:
+            with self._send_lock:
                 self._peer.sendall(data)
         except OSError:  # the coordinator is gone
-            if self._wanted:
-                depart(1)  # the results could not be delivered
+            if self._active_attempts:
+                exit_worker(1)  # the results could not be delivered
             with contextlib.suppress(OSError):  # the coordinator may be alive and have a partial message: signal EOF
                 self._peer.shutdown(SHUT_RDWR)
 
@@ -217,7 +218,7 @@ class WorkerClient:
 
     # ---- the listening thread ----------------------------------------------------------
 
-    def _mind(self, leftover: bytes) -> None:
+    def _listen_or_exit(self, leftover: bytes) -> None:
         """Runs the listener thread, and exits the process if the listener raises an exception."""
         try:
             self._listen(leftover)
@@ -225,7 +226,7 @@ class WorkerClient:
             import traceback
 
             traceback.print_exc()
-            depart(1)
+            exit_worker(1)
 
     def _listen(self, leftover: bytes) -> None:
         """Receives messages, sends heartbeats and interrupts cancelled attempts until the connection ends.
@@ -238,14 +239,14 @@ class WorkerClient:
         data = leftover
         while True:
             for payload in self._frames.feed(data):
-                self._take(FROM_COORDINATOR.decode(payload))
+                self._handle_message(FROM_COORDINATOR.decode(payload))
             now = time.monotonic()
             # Read pending data before sending a heartbeat, because the connection may have been closed.
             if self._generation and now >= next_heartbeat and not poll.poll(0):
-                self._beat()
+                self._send_heartbeat()
                 self._log.check_size()
                 if self._runner.has_user_code:
-                    let_dead_go()
+                    reap_old_zombies()
                 next_heartbeat = now + self._heartbeat_s
             data = b""
             timeout_s: float | None
@@ -262,8 +263,8 @@ class WorkerClient:
                     data = b""
                 if not data:
                     break
-        if self._wanted or self._current is not None:  # includes an attempt that ignores its cancellation
-            depart(1)
+        if self._active_attempts or self._current is not None:  # includes an attempt that ignores its cancellation
+            exit_worker(1)
         self._starts.put(None)
 
     def _interrupt(self) -> bool:
@@ -273,46 +274,49 @@ class WorkerClient:
         handles it only after that call returns, and a user function may sleep for hours.
         """
         current = self._current
-        if not self._interruptible or current is None or current in self._wanted:
+        if not self._interruptible or current is None or current in self._active_attempts:
             return False
         signal.pthread_kill(threading.main_thread().ident or 0, INTERRUPT)
         return True
 
-    def _beat(self) -> None:
+    def _send_heartbeat(self) -> None:
         """Sends a heartbeat that lists the active attempts and the progress of the current one."""
         self._sequence += 1
         current = self._current
         running = tuple(
-            [RunningAttempt(attempt, self._consumed if attempt == current else 0) for attempt in list(self._wanted)]
+            [
+                RunningAttempt(attempt, self._consumed if attempt == current else 0)
+                for attempt in list(self._active_attempts)
+            ]
         )
         self._send(wire.Heartbeat(self._generation, self._sequence, running, 0))
 
-    def _take(self, message: object) -> None:
+    def _handle_message(self, message: object) -> None:
         """Handles one message from the coordinator, on the listener thread."""
         match message:
             case wire.Registered():
                 self._generation = message.generation
                 self._heartbeat_s = message.heartbeat_ns / 1e9
             case wire.StartAttempt():
-                self._wanted[message.attempt] = time.monotonic_ns()
+                self._active_attempts[message.attempt] = time.monotonic_ns()
                 self._waiting[message.attempt] = message
-                self._release(message.attempt)
+                self._enqueue_if_ready(message.attempt)
             case wire.AddInputs():
                 waiting = self._waiting.get(message.attempt)
                 if waiting is not None:
-                    self._waiting[message.attempt] = _with(waiting, message.inputs)
-                    self._release(message.attempt)
+                    self._waiting[message.attempt] = _with_added_inputs(waiting, message.inputs)
+                    self._enqueue_if_ready(message.attempt)
             case wire.CancelAttempt():
-                self._wanted.pop(message.attempt, None)
+                self._active_attempts.pop(message.attempt, None)
                 waiting = self._waiting.pop(message.attempt, None)
                 if waiting is not None:
                     self._starts.put(waiting)  # the main thread sees the cancellation and reports it
             case wire.LeaseLost():
-                depart(1)  # the tasks have been reassigned, and a new process is cheaper than cleaning up
+                exit_worker(1)  # the tasks have been reassigned, and a new process is cheaper than cleaning up
             case _:
                 pass
 
-    def _release(self, attempt: AttemptId) -> None:
+    def _enqueue_if_ready(self, attempt: AttemptId) -> None:
         """Passes an attempt to the main thread if all its inputs are known."""
         start = self._waiting[attempt]
         if len(start.inputs) >= start.inputs_total:
@@ -320,7 +324,7 @@ class WorkerClient:
             self._starts.put(start)
 
 
-def _with(start: wire.StartAttempt, inputs: wire.Inputs) -> wire.StartAttempt:
+def _with_added_inputs(start: wire.StartAttempt, inputs: wire.Inputs) -> wire.StartAttempt:
     """Returns ``start`` with ``inputs`` added. A newer input replaces an older one from the same task."""
     import msgspec
 

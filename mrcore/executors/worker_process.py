@@ -18,7 +18,7 @@ import sys
 import time
 
 from mrcore import resources
-from mrcore.engine.interruption import ASKING
+from mrcore.engine.interruption import TERMINATION_SIGNALS
 from mrcore.engine.record_page import RECORD_PAGE_BYTES, RecordPage
 from mrcore.errors import MrcoreError, UsageError
 from mrcore.executors import process_tree
@@ -46,7 +46,7 @@ class WorkerChannel:
     Attributes:
         mark: the value of :data:`MARK_VARIABLE` in the worker's environment.
         control: the parent's end of the socket pair.
-        theirs: the worker's descriptors for the socket and the page. The second is -1 if there is no page.
+        worker_fds: the worker's descriptors for the socket and the page. The second is -1 if there is no page.
         page: the mapped page, or None.
 
     Raises:
@@ -56,7 +56,7 @@ class WorkerChannel:
     def __init__(self) -> None:
         self.mark = f"{os.getpid()}.{next(_numbers):010}"  # fixed length, so a clone can overwrite it in place
         self.page: mmap.mmap | None = None
-        self.control, peer = _above_standard(*socket.socketpair())
+        self.control, peer = _move_above_stdio(*socket.socketpair())
         page_fd = -1
         with peer, contextlib.ExitStack() as undo:
             undo.callback(self.control.close)
@@ -65,19 +65,19 @@ class WorkerChannel:
                 undo.callback(os.close, page_fd)
                 self.page = mmap.mmap(page_fd, RECORD_PAGE_BYTES)
             undo.pop_all()
-            self.theirs = peer.detach(), page_fd
+            self.worker_fds = peer.detach(), page_fd
         self.control.setblocking(False)
 
-    def hand_over(self) -> None:
+    def close_worker_fds(self) -> None:
         """Closes the parent's copies of the worker's descriptors, once the worker has received them."""
-        for fd in self.theirs:
+        for fd in self.worker_fds:
             if fd >= 0:
                 os.close(fd)
-        self.theirs = -1, -1
+        self.worker_fds = -1, -1
 
     def close(self) -> None:
         """Closes everything. A second call does nothing."""
-        self.hand_over()
+        self.close_worker_fds()
         self.control.close()
         if self.page is not None:
             self.page.close()
@@ -126,13 +126,13 @@ class WorkerProcess:
             except BaseException:
                 self._channel.close()
                 raise
-        self._channel.hand_over()
+        self._channel.close_worker_fds()
         self.control = self._channel.control
         self.pidfd = pidfd_open(self.pid)
 
     def _start(self, has_stream: bool, variables: Mapping[str, str]) -> int:
         """Spawns a new interpreter that runs the worker module, and returns its pid."""
-        worker_fds = self._channel.theirs
+        worker_fds = self._channel.worker_fds
         return os.posix_spawn(
             sys.executable,
             # -P keeps the current directory off sys.path, so that no file in it can shadow mrcore's modules.
@@ -144,7 +144,7 @@ class WorkerProcess:
                 *((os.POSIX_SPAWN_DUP2, fd, fd) for fd in worker_fds if fd >= 0),
                 *_standard_descriptors(has_stream),
             ],
-            setsigmask=ASKING,  # the worker unblocks these signals after installing its handlers
+            setsigmask=TERMINATION_SIGNALS,  # the worker unblocks these signals after installing its handlers
         )
 
     def attach(self, attach: Attach) -> None:
@@ -163,13 +163,13 @@ class WorkerProcess:
         self.jobs += 1
         frame = memoryview(encode_frame(payload))
         try:
-            sent = socket.send_fds(self.control, [frame], [fd for channel in clones for fd in channel.theirs])
+            sent = socket.send_fds(self.control, [frame], [fd for channel in clones for fd in channel.worker_fds])
             self.control.sendall(frame[sent:])
         except OSError:  # dead worker or no resources: after the shutdown, the worker exits and readers see EOF
             with contextlib.suppress(OSError):
                 self.control.shutdown(socket.SHUT_RDWR)
         for channel in clones:
-            channel.hand_over()
+            channel.close_worker_fds()
 
     def is_alive(self) -> bool:
         """Whether the process is still running. Reaps it if it has exited."""
@@ -191,7 +191,7 @@ class WorkerProcess:
         """Whether the process is suspended, for example by SIGSTOP."""
         return resources.process_state(self.pid) in ("T", "t")
 
-    def how_it_ended(self) -> str:
+    def describe_exit(self) -> str:
         """Returns the exit status or fatal signal of the ended process, with advice for the user."""
         code = os.waitstatus_to_exitcode(self._status or 0)
         if code >= 0:
@@ -214,7 +214,7 @@ class WorkerProcess:
         """Kills the process and its descendants without reaping it. Call :meth:`kill` afterwards to wait for it."""
         if not self._is_killed and self.is_alive():
             process_tree.kill([self.pid], signal.SIGSTOP)  # while stopped, it cannot fork but still adopts orphans
-            process_tree.kill_below(self.pid)
+            process_tree.kill_descendants(self.pid)
             process_tree.kill([self.pid])
             self._is_killed = True
 
@@ -319,7 +319,7 @@ def _memory_file() -> int:
     return fd
 
 
-def _above_standard(*peers: socket.socket) -> tuple[socket.socket, ...]:
+def _move_above_stdio(*peers: socket.socket) -> tuple[socket.socket, ...]:
     """Returns the sockets, moving any that got descriptor 0, 1 or 2 because the program had closed it."""
     sockets = []
     for peer in peers:

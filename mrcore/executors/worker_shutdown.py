@@ -20,7 +20,7 @@ user function may still wait for its own subprocesses.
 """
 
 
-def let_dead_go() -> None:
+def reap_old_zombies() -> None:
     """Reaps the oldest zombie children if there are many, so that they do not fill the process table.
 
     Call this periodically.
@@ -33,7 +33,7 @@ def let_dead_go() -> None:
             os.waitpid(pid, os.WNOHANG)
 
 
-def depart(status: int) -> NoReturn:
+def exit_worker(status: int) -> NoReturn:
     """Kills all subprocesses of user functions, then exits this process. May be called from any thread."""
     end_children()
     os._exit(status)

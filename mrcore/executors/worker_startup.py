@@ -5,15 +5,15 @@ from __future__ import annotations
 import os
 import signal
 
-from mrcore.engine.interruption import ASKING, take_no_notice
+from mrcore.engine.interruption import TERMINATION_SIGNALS, noop_signal_handler
 from mrcore.kernels.system.process import adopt_orphans, end_with_parent
 
 
-def take_no_requests() -> None:
+def ignore_termination_signals() -> None:
     """Installs no-op handlers for Ctrl-C and termination signals, and clears the signal mask set by the parent."""
-    for number in ASKING:
+    for number in TERMINATION_SIGNALS:
         if signal.getsignal(number) is not signal.SIG_IGN:  # keep SIG_IGN, so that subprocesses inherit it
-            signal.signal(number, take_no_notice)
+            signal.signal(number, noop_signal_handler)
             signal.siginterrupt(number, False)
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
 

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 ARROW_MEMORY = 96 << 20  # bytes that pyarrow and its buffers use for row groups of typical size
 # The native Parquet scan may always hold this many bytes. Pages beyond its limit go to a mapped file.
-SCAN_LEAST = 4 << 20
+SCAN_BYTES_MIN = 4 << 20
 SCAN_SHARE = 3  # the scan may also hold a task's memory divided by this number
 FORMATS: dict[str, FileFormat] = {}
 COLUMNAR: dict[str, FileFormat] = {}

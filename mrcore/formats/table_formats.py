@@ -6,10 +6,10 @@ import os
 import re
 
 from mrcore.errors import InputError, UsageError, shown
-from mrcore.formats.codecs.compressed import has_packed_name
+from mrcore.formats.codecs.compressed import has_compressed_suffix
 from mrcore.formats.discovery.content import READABLE
 from mrcore.formats.discovery.inputs import find_inputs, sampled
-from mrcore.formats.discovery.paths import like
+from mrcore.formats.discovery.paths import with_options_of
 from mrcore.formats.registry import COLUMNAR, FORMATS, SUFFIXES
 
 TYPE_CHECKING = False
@@ -38,7 +38,7 @@ def format_of(paths: tuple[str | bytes, ...], *, raw: bool, check_start: StartCh
         UsageError: the files have different formats.
         InputError: a path matches no file.
     """
-    table_paths = like(paths, paths)
+    table_paths = with_options_of(paths, paths)
     table_paths.reader = "table"
     path_by_format: dict[str, bytes] = {}
     for source in _named_or_sampled(find_inputs(table_paths, raw=raw)):
@@ -63,7 +63,7 @@ def _named_or_sampled(inputs: list[Input]) -> list[Input]:
 
 def _format_by_name(path: bytes) -> str:
     """Returns the format that a file's suffix implies, ignoring a compression suffix, or empty if it is unknown."""
-    name = os.path.splitext(path)[0] if has_packed_name(path) else path
+    name = os.path.splitext(path)[0] if has_compressed_suffix(path) else path
     return _SUFFIXES.get(os.path.splitext(name)[1].lower(), "")
 
 
@@ -83,7 +83,7 @@ def output_format(name: str | None, path: str | bytes | os.PathLike[str]) -> str
     if name is not None:
         return check_format(name)
     file = os.fsencode(path).lower() if isinstance(path, str | bytes | os.PathLike) else b""
-    suffix = os.path.splitext(os.path.splitext(file)[0] if has_packed_name(file) else file)[1]
+    suffix = os.path.splitext(os.path.splitext(file)[0] if has_compressed_suffix(file) else file)[1]
     if suffix not in SUFFIXES:
         raise UsageError(f"cannot infer a format from the name {path!r}: pass format=, one of {', '.join(FORMATS)}")
     return "tsv" if suffix == b".tsv" else SUFFIXES[suffix]
@@ -94,7 +94,7 @@ def _format_of(source: Input, check_start: StartCheck | None = None) -> str:
     if source.content:
         return READABLE[source.content].name
     by_name = _format_by_name(source.path)
-    if by_name in COLUMNAR and has_packed_name(source.path) and source.packing:
+    if by_name in COLUMNAR and has_compressed_suffix(source.path) and source.packing:
         raise InputError(
             f"{COLUMNAR[by_name].title} inside compressed data is not supported: {shown(source.path)}: decompress it "
             "first"

@@ -25,7 +25,7 @@ LINES = frozenset({"str line", "bytes line"})  # types of a single column, whose
 
 _ESCAPED = re.compile(rb"\\(.)", re.DOTALL)
 PICKLE_MARK = rb"\!"
-_NAMES = {b"t": b"\t", b"n": b"\n"}
+_UNESCAPED_BYTES = {b"t": b"\t", b"n": b"\n"}
 
 
 def read_typed(path: bytes, types: tuple[str | None, ...], copy: bytes = b"") -> Iterator[Any]:
@@ -153,4 +153,4 @@ def find_named(module: str, name: str) -> Any:
 def _unescape(text: bytes) -> bytes:
     if b"\\" not in text:
         return text
-    return _ESCAPED.sub(lambda match: _NAMES.get(match[1], match[1]), text)
+    return _ESCAPED.sub(lambda match: _UNESCAPED_BYTES.get(match[1], match[1]), text)

@@ -16,7 +16,7 @@ COORDINATOR_PORT = 7461
 DATA_PORT = 7462
 """The port where a worker serves its outputs. A second worker on the same machine takes the next free one."""
 
-WAITING = 1024
+LISTEN_BACKLOG = 1024
 """The listen backlog. A client that finds it full has to retry after a second."""
 
 _HOST = r"[A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+(?:%[\w.-]+)?\]"
@@ -110,7 +110,7 @@ def listen_at(endpoint: Endpoint) -> socket.socket:
     try:
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listening.bind(endpoint.place)
-        listening.listen(WAITING)
+        listening.listen(LISTEN_BACKLOG)
     except BaseException:
         listening.close()
         raise

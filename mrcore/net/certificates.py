@@ -6,7 +6,7 @@ caller chooses: a coordinator's state, or a worker's directory. So the hash is s
 (:func:`mrcore.net.tls.parse_pin`).
 
 It is generated with the package ``cryptography`` if that is installed (the extra ``cluster``), otherwise with the
-command ``openssl``. Users with a PKI can supply their own files through :func:`given_certificate`.
+command ``openssl``. Users with a PKI can supply their own files through :func:`load_certificate`.
 """
 
 from __future__ import annotations
@@ -77,11 +77,11 @@ def own_certificate(folder: bytes) -> Certificate:
     """
     path = os.path.join(folder, NAME)
     if not os.path.lexists(path):
-        write_secret(path, _made())
-    return given_certificate(path, path)
+        write_secret(path, _generate_pem())
+    return load_certificate(path, path)
 
 
-def given_certificate(path: bytes, key_path: bytes) -> Certificate:
+def load_certificate(path: bytes, key_path: bytes) -> Certificate:
     """Loads the first certificate in a PEM file, with its key. A renewal takes effect at the next start.
 
     Raises:
@@ -99,18 +99,18 @@ def given_certificate(path: bytes, key_path: bytes) -> Certificate:
         paths = " and ".join(dict.fromkeys(map(shown, (path, key_path))))
         raise InputError(f"cannot use certificate and key: {paths}: name a matching pair of PEM files") from error
     if read_public(path) != text:  # renewed in the meantime, so the context may not match our hash
-        return given_certificate(path, key_path)
+        return load_certificate(path, key_path)
     return Certificate(hashlib.sha256(ssl.PEM_cert_to_DER_cert(match[0])).digest(), context)
 
 
-def _made() -> bytes:
+def _generate_pem() -> bytes:
     """Returns a new key and its certificate as PEM.
 
     Raises:
         MrcoreError: ``cryptography`` is not installed, and ``openssl`` is missing or fails.
     """
     try:
-        return _made_by_cryptography()
+        return _generate_with_cryptography()
     except ImportError:
         pass
     try:
@@ -122,7 +122,7 @@ def _made() -> bytes:
     return result.stdout
 
 
-def _made_by_cryptography() -> bytes:
+def _generate_with_cryptography() -> bytes:
     import datetime
 
     from cryptography import x509

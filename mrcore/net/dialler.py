@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.net.addresses import Endpoint
-    from mrcore.net.greeting import Exchange, Known
+    from mrcore.net.greeting import Exchange, AuthenticatedConnection
     from mrcore.net.tokens import TokenSource
     from mrcore.wire.greetings import Role
 
@@ -75,7 +75,7 @@ class Dialler:
         endpoints: Sequence[Endpoint],
         begin: Callable[[bytes, int], Exchange],
         watch: Callable[..., None],
-        connected: Callable[[Known], None],
+        connected: Callable[[AuthenticatedConnection], None],
         failed: Callable[[MrcoreError], None],
         *,
         pin: bytes | None = None,
@@ -85,7 +85,7 @@ class Dialler:
     ) -> None:
         assert endpoints
         self._context = None if is_plain else dialler_context()
-        self._left = list(endpoints)
+        self._remaining_endpoints = list(endpoints)
         self._begin = begin
         self._pin = pin
         self._lease_s = lease_s
@@ -96,7 +96,7 @@ class Dialler:
         self._link: socket.socket | None = None  # while TCP connects
         self._greeting: Greeting | None = None  # during TLS and the handshake
         self._deadline_ns = 0
-        self._silence = ""
+        self._timeout_reason = ""
         self._errors: list[MrcoreError] = []
         self._dial_next()
 
@@ -112,13 +112,13 @@ class Dialler:
             return
         if self._greeting is not None:
             greeting = self._greeting
-            self._guarded(lambda: greeting.check_patience(now_ns))
+            self._run_handshake_step(lambda: greeting.check_deadline(now_ns))
         elif self._link is not None:
-            self._give_up_link(self._silence)
+            self._give_up_link(self._timeout_reason)
 
     def close(self) -> None:
         """Ends this try. Neither ``connected`` nor ``failed`` is called."""
-        self._left.clear()
+        self._remaining_endpoints.clear()
         if self._link is not None:
             self._watch(self._link.fileno(), 0)
             self._link.close()
@@ -131,7 +131,7 @@ class Dialler:
 
     def _dial_next(self) -> None:
         """Starts a non-blocking connect to the first remaining endpoint."""
-        endpoint = self._left[0]
+        endpoint = self._remaining_endpoints[0]
         try:
             link = socket.socket(endpoint.family, socket.SOCK_STREAM)
         except OSError as error:  # this process has too many open files
@@ -141,15 +141,15 @@ class Dialler:
         if self._in_small_packets:
             link.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, SEGMENT_BYTES)
         self._deadline_ns = time.monotonic_ns() + CONNECT_NS
-        self._silence = "no answer"
+        self._timeout_reason = "no answer"
         error_code = link.connect_ex(endpoint.place)
         if error_code in (0, errno.EINPROGRESS):
-            self._watch(link.fileno(), select.POLLOUT, lambda mask: self._look_at(link))
+            self._watch(link.fileno(), select.POLLOUT, lambda mask: self._on_connect_result(link))
         else:  # let `tick` fail it, so that no callback runs before the constructor returns
             self._deadline_ns = 0
-            self._silence = os.strerror(error_code).lower()
+            self._timeout_reason = os.strerror(error_code).lower()
 
-    def _look_at(self, link: socket.socket) -> None:
+    def _on_connect_result(self, link: socket.socket) -> None:
         """Starts the handshake if the TCP connect succeeded, or moves on to the next endpoint."""
         error_code = link.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
         if error_code:
@@ -160,24 +160,28 @@ class Dialler:
         self._deadline_ns = now_ns + TIMEOUT_NS
         tls = None if self._context is None else TlsFilter(self._context, pin=self._pin)
         connection = TcpConnection(link, self._watch, tls)
-        greeting = Greeting(connection, str(self._left[0]), self._begin, self._deadline_ns)
+        greeting = Greeting(connection, str(self._remaining_endpoints[0]), self._begin, self._deadline_ns)
         self._greeting = greeting
-        self._watch(connection.fd, select.POLLIN, lambda mask: self._stir(greeting, mask))
-        self._guarded(lambda: greeting.start(now_ns))
+        self._watch(connection.fd, select.POLLIN, lambda mask: self._on_ready(greeting, mask))
+        self._run_handshake_step(lambda: greeting.start(now_ns))
 
     def _give_up_link(self, cause: str) -> None:
         assert self._link is not None
         self._watch(self._link.fileno(), 0)
         self._link.close()
         self._link = None
-        self._go_on(MrcoreError(f"cannot connect: {self._left[0]}: {cause}: check the address, and whether it listens"))
+        self._try_next_endpoint(
+            MrcoreError(
+                f"cannot connect: {self._remaining_endpoints[0]}: {cause}: check the address, and whether it listens"
+            )
+        )
 
     # ---- proofs ---------------------------------------------------------------------------------
 
-    def _stir(self, greeting: Greeting, mask: int) -> None:
-        self._guarded(lambda: greeting.handle(mask, time.monotonic_ns()))
+    def _on_ready(self, greeting: Greeting, mask: int) -> None:
+        self._run_handshake_step(lambda: greeting.handle(mask, time.monotonic_ns()))
 
-    def _guarded(self, call: Callable[[], Known | None]) -> None:
+    def _run_handshake_step(self, call: Callable[[], AuthenticatedConnection | None]) -> None:
         """Runs a handshake step. Hands over the connection once authenticated; on an error, tries the next endpoint."""
         assert self._greeting is not None
         try:
@@ -185,26 +189,26 @@ class Dialler:
         except MrcoreError as error:
             self._greeting.connection.abort()
             self._greeting = None
-            error.args = (f"{self._left[0]}: {error}",)
-            self._go_on(error)
+            error.args = (f"{self._remaining_endpoints[0]}: {error}",)
+            self._try_next_endpoint(error)
             return
         if authenticated is not None:
             self._greeting = None
-            self._left.clear()
+            self._remaining_endpoints.clear()
             self._connected(authenticated)
 
-    def _go_on(self, error: MrcoreError) -> None:
+    def _try_next_endpoint(self, error: MrcoreError) -> None:
         """Records the current endpoint's error and dials the next one, or reports failure if none is left."""
         self._errors.append(error)
-        del self._left[0]
-        if not self._left:
-            self._failed(self._telling_error())
+        del self._remaining_endpoints[0]
+        if not self._remaining_endpoints:
+            self._failed(self._most_informative_error())
             return
         try:
             self._dial_next()
         except MrcoreError as dial_error:
-            self._go_on(dial_error)
+            self._try_next_endpoint(dial_error)
 
-    def _telling_error(self) -> MrcoreError:
+    def _most_informative_error(self) -> MrcoreError:
         """Returns the error to report: a rejection if any, then a handshake error, then a connect error."""
         return max(self._errors, key=lambda error: (is_rejection(error), type(error) is not MrcoreError))

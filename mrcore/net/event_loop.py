@@ -18,7 +18,7 @@ import time
 import weakref
 from typing import Protocol, TypeVar
 
-from mrcore.engine.interruption import ASKING
+from mrcore.engine.interruption import TERMINATION_SIGNALS
 from mrcore.errors import MrcoreError
 
 TYPE_CHECKING = False
@@ -149,7 +149,7 @@ class EventLoop:
         self._poll.register(fd, mask)
 
     def _run(self) -> None:
-        signal.pthread_sigmask(signal.SIG_BLOCK, ASKING)  # these signals are for the main thread
+        signal.pthread_sigmask(signal.SIG_BLOCK, TERMINATION_SIGNALS)  # these signals are for the main thread
         try:
             self._serve()
         except Exception as error:  # a bug: notify the clients, or their jobs would wait forever
@@ -161,7 +161,7 @@ class EventLoop:
     def _serve(self) -> None:
         """Runs the loop. Each iteration handles ready descriptors, then scheduled calls, then the clients."""
         while not self.is_closing:
-            events = self._poll.poll(self._patience_ms())
+            events = self._poll.poll(self._poll_timeout_ms())
             began_ns = 0 if self.on_round is None else time.monotonic_ns()
             for fd, mask in events:
                 handler = self._handlers.get(fd)
@@ -177,7 +177,7 @@ class EventLoop:
             if began_ns and self.on_round is not None:
                 self.on_round(time.monotonic_ns() - began_ns)
 
-    def _patience_ms(self) -> int | None:
+    def _poll_timeout_ms(self) -> int | None:
         timeouts = [client.timeout_s for client in self._clients]
         shortest = min((seconds for seconds in timeouts if seconds is not None), default=None)
         return None if shortest is None else max(0, int(shortest * 1000)) + 1

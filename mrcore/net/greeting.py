@@ -55,13 +55,13 @@ class PeerConnection(Protocol):
     def waiting(self) -> int: ...
     def send(self, data: bytes) -> None: ...
     def receive(self, size_max: int = ...) -> bytes | None: ...
-    def go_on(self) -> None: ...
+    def on_writable(self) -> None: ...
     def close(self) -> None: ...
     def abort(self) -> None: ...
     def move(self, watch: Callable[..., None]) -> None: ...
 
 
-class Known(NamedTuple):
+class AuthenticatedConnection(NamedTuple):
     """A connection with the verified identity of its peer.
 
     Attributes:
@@ -87,7 +87,7 @@ class Greeting:
         self, connection: TcpConnection, who: str, begin: Callable[[bytes, int], Exchange], deadline_ns: int
     ) -> None:
         self.connection = connection
-        self.who = who
+        self.peer_address = who
         self.deadline_ns = deadline_ns
         self._begin = begin
         self._exchange: Exchange | None = None  # as soon as TLS has agreed on keys
@@ -95,20 +95,20 @@ class Greeting:
     @property
     def host(self) -> str:
         """The peer's host, without the port."""
-        return self.who.rpartition(":")[0]
+        return self.peer_address.rpartition(":")[0]
 
-    def start(self, now_ns: int) -> Known | None:
+    def start(self, now_ns: int) -> AuthenticatedConnection | None:
         """Starts the handshake at once if there is no TLS. Returns and raises like :meth:`handle`."""
-        return self._take(b"", now_ns)
+        return self._feed(b"", now_ns)
 
-    def handle(self, mask: int, now_ns: int) -> Known | None:
+    def handle(self, mask: int, now_ns: int) -> AuthenticatedConnection | None:
         """Handles poll(2) events. Returns the connection once the peer is authenticated; the caller then owns it.
 
         Raises:
             AuthenticationError, ProtocolError: authentication failed. The caller must close the connection.
         """
         if mask & select.POLLOUT:
-            self.connection.go_on()
+            self.connection.on_writable()
         if not mask & ~select.POLLOUT:
             return None
         data = self.connection.receive(_PIECE_BYTES)
@@ -116,26 +116,26 @@ class Greeting:
             raise self._why_ended()
         if self.connection.received > BYTES_MAX:
             raise ProtocolError(f"the peer sent more than {BYTES_MAX} bytes without authenticating")
-        return self._take(data or b"", now_ns)
+        return self._feed(data or b"", now_ns)
 
-    def check_patience(self, now_ns: int) -> None:
+    def check_deadline(self, now_ns: int) -> None:
         """Raises AuthenticationError if the handshake has timed out."""
         if now_ns >= self.deadline_ns:
             error = self._any_exchange().handle_time(now_ns).error
             assert error is not None
             raise error
 
-    def _take(self, data: bytes, now_ns: int) -> Known | None:
+    def _feed(self, data: bytes, now_ns: int) -> AuthenticatedConnection | None:
         """Feeds received bytes to the handshake, starting it as soon as TLS is established."""
         if self._exchange is None:
             binding = self.connection.binding
             if binding is None:
                 return None
             self._exchange = self._begin(binding, self.deadline_ns)
-            self._say(self._exchange.handle_start(now_ns))
-        return self._say(self._exchange.handle_bytes(data, now_ns)) if data else None
+            self._apply_step(self._exchange.handle_start(now_ns))
+        return self._apply_step(self._exchange.handle_bytes(data, now_ns)) if data else None
 
-    def _say(self, step: Step) -> Known | None:
+    def _apply_step(self, step: Step) -> AuthenticatedConnection | None:
         """Sends a handshake step's bytes, then raises its error or returns the connection if authenticated."""
         if step.send:
             try:
@@ -144,7 +144,7 @@ class Greeting:
                 raise (step.error or self._why_ended()) from None
         if step.error is not None:
             raise step.error
-        return None if step.peer is None else Known(self.connection, step.peer, step.rest)
+        return None if step.peer is None else AuthenticatedConnection(self.connection, step.peer, step.rest)
 
     def _why_ended(self) -> AuthenticationError | ProtocolError:
         """Returns the error for a connection that ended during the handshake."""

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from mrcore.net.event_loop import EventLoop
-    from mrcore.net.greeting import Known
+    from mrcore.net.greeting import AuthenticatedConnection
 
 
 class IncomingConnection:
@@ -35,7 +35,7 @@ class IncomingConnection:
 
     def __init__(
         self,
-        authenticated: Known,
+        authenticated: AuthenticatedConnection,
         message_bytes_max: int,
         on_message: Callable[[IncomingConnection, memoryview], None],
         on_end: Callable[[IncomingConnection, MrcoreError | None], None],
@@ -60,7 +60,7 @@ class IncomingConnection:
 
     def _on_ready(self, mask: int) -> None:
         if mask & select.POLLOUT:
-            self.connection.go_on()
+            self.connection.on_writable()
         data = self.connection.receive() if mask & ~select.POLLOUT else None
         if data:
             self._feed(data)

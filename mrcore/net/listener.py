@@ -42,15 +42,15 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.net.certificates import Certificate
-    from mrcore.net.greeting import Exchange, Known
+    from mrcore.net.greeting import Exchange, AuthenticatedConnection
     from mrcore.net.tokens import TokenSource
 
 UNAUTHENTICATED_MAX = 256
 _ACCEPTS_MAX = 16  # per loop iteration, so that authenticated peers are not starved
 _PORTS_TRIED = 64
-_REST_NS = 1_000_000_000
+_ACCEPT_PAUSE_NS = 1_000_000_000
 NOTE_NS = 1_000_000_000
-_NO_ROOM = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
+_OUT_OF_RESOURCES = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 _SPARE_FILES = 64
 """Descriptors reserved for the rest of the process, which may exit if it cannot write its journal."""
 
@@ -98,7 +98,7 @@ class Listener:
         certificate: Certificate | None,
         begin: Callable[[bytes, int], Exchange],
         watch: Callable[..., None],
-        admit: Callable[[Known], None],
+        admit: Callable[[AuthenticatedConnection], None],
         note: Callable[[str], None],
         *,
         unauthenticated_max: int = UNAUTHENTICATED_MAX,
@@ -114,7 +114,7 @@ class Listener:
         self._lease_s = lease_s
         self._unauthenticated: dict[int, Greeting] = {}  # by descriptor, the oldest first
         self._sockets: list[socket.socket] = []
-        self._resting_until_ns = 0
+        self._paused_until_ns = 0
         self.refused = 0
         self._refused_noted = 0
         self._noted_ns = 0
@@ -134,7 +134,7 @@ class Listener:
     def timeout_s(self) -> float | None:
         """Seconds until :meth:`tick` is due, or None if nothing is pending."""
         due = [pending.deadline_ns for pending in self._unauthenticated.values()][:1]
-        due += [self._resting_until_ns] if self._resting_until_ns else []
+        due += [self._paused_until_ns] if self._paused_until_ns else []
         return max(0.0, (min(due) - time.monotonic_ns()) / 1e9) if due else None
 
     def tick(self, now_ns: int) -> None:
@@ -142,8 +142,8 @@ class Listener:
         for pending in list(self._unauthenticated.values()):
             if now_ns < pending.deadline_ns:
                 break
-            self._guarded(pending, now_ns, functools.partial(pending.check_patience, now_ns))
-        if self._resting_until_ns and now_ns >= self._resting_until_ns:
+            self._run_handshake_step(pending, now_ns, functools.partial(pending.check_deadline, now_ns))
+        if self._paused_until_ns and now_ns >= self._paused_until_ns:
             self._listen()
 
     def close(self) -> None:
@@ -164,13 +164,13 @@ class Listener:
     # ---- unauthenticated peers ------------------------------------------------------------------------------
 
     def _listen(self) -> None:
-        self._resting_until_ns = 0
+        self._paused_until_ns = 0
         for link in self._sockets:
             self._watch(link.fileno(), select.POLLIN, lambda mask, link=link: self._accept(link))
 
-    def _rest(self) -> None:
+    def _pause_accepting(self) -> None:
         """Stops accepting for a second when descriptors or memory run out, since poll(2) would otherwise spin."""
-        self._resting_until_ns = time.monotonic_ns() + _REST_NS
+        self._paused_until_ns = time.monotonic_ns() + _ACCEPT_PAUSE_NS
         for link in self._sockets:
             self._watch(link.fileno(), 0)
 
@@ -187,11 +187,11 @@ class Listener:
             except BlockingIOError:
                 return
             except OSError as error:
-                if error.errno not in _NO_ROOM:
+                if error.errno not in _OUT_OF_RESOURCES:
                     continue  # the peer has already disconnected
                 if not self._unauthenticated:
                     self._note(f"cannot accept a connection: {reason(error)}: raise the open file limit (ulimit -n)")
-                    self._rest()
+                    self._pause_accepting()
                     return
                 self._refuse_oldest()
                 continue
@@ -212,14 +212,16 @@ class Listener:
         connection = TcpConnection(link, self._watch, tls)
         pending = Greeting(connection, peer_address, self._begin, now_ns + TIMEOUT_NS)
         self._unauthenticated[connection.fd] = pending
-        self._watch(connection.fd, select.POLLIN, lambda mask: self._stir(pending, mask))
-        self._guarded(pending, now_ns, lambda: pending.start(now_ns))
+        self._watch(connection.fd, select.POLLIN, lambda mask: self._on_ready(pending, mask))
+        self._run_handshake_step(pending, now_ns, lambda: pending.start(now_ns))
 
-    def _stir(self, pending: Greeting, mask: int) -> None:
+    def _on_ready(self, pending: Greeting, mask: int) -> None:
         now_ns = time.monotonic_ns()
-        self._guarded(pending, now_ns, lambda: pending.handle(mask, now_ns))
+        self._run_handshake_step(pending, now_ns, lambda: pending.handle(mask, now_ns))
 
-    def _guarded(self, pending: Greeting, now_ns: int, call: Callable[[], Known | None]) -> None:
+    def _run_handshake_step(
+        self, pending: Greeting, now_ns: int, call: Callable[[], AuthenticatedConnection | None]
+    ) -> None:
         """Runs a handshake step. Hands over the connection once it is authenticated, and closes it after an error."""
         try:
             authenticated = call()
@@ -240,7 +242,7 @@ class Listener:
 
     def _refuse(self, pending: Greeting, cause: str, now_ns: int) -> None:
         """Closes an unauthenticated connection, and logs the cause at most once per ``NOTE_NS``."""
-        peer_address = pending.who
+        peer_address = pending.peer_address
         self._drop(pending)
         self.refused += 1
         if now_ns - self._noted_ns >= NOTE_NS:

@@ -52,7 +52,7 @@ class ProcessClock:
         self._files: dict[ClockFile, Callable[[str], None]] = {}  # each with its callback for write errors
         self._writing = threading.Lock()
         self._bound = 0  # stored in the files; all issued timestamps are below it
-        self._near = _NEVER  # the timestamp at which to start raising the bound
+        self._renew_at = _NEVER  # the timestamp at which to start raising the bound
         self._has_failed = False  # whether a file could not be written last time
 
     @property
@@ -64,8 +64,8 @@ class ProcessClock:
         """Returns a new timestamp, greater than all that this process has issued or received."""
         with self._lock:
             stamp = self._clock.stamp(self._time_ns() // 1_000_000)
-        if stamp >= self._near:
-            self._want_bound(stamp)
+        if stamp >= self._renew_at:
+            self._ensure_bound_above(stamp)
         return stamp
 
     def receive(self, stamp: int) -> int:
@@ -112,17 +112,17 @@ class ProcessClock:
         with self._writing:
             del self._files[file]
             if not self._files:
-                self._near = _NEVER
+                self._renew_at = _NEVER
             with contextlib.suppress(MrcoreError):  # the bound already stored is also valid
                 file.write(self._clock.last + 1, self._clock.last, self._time_ns() // 1_000_000)
 
-    def _want_bound(self, stamp: int) -> None:
+    def _ensure_bound_above(self, stamp: int) -> None:
         """Raises the stored bound: synchronously if ``stamp`` has reached it, otherwise in the background."""
         while self._files and stamp >= self._bound:  # the clock was set forward, or the disk has stalled
             self._raise_bound(self._bound)
-        if stamp < self._near:
+        if stamp < self._renew_at:
             return
-        self._near = self._bound
+        self._renew_at = self._bound
         with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
             threading.Thread(target=self._raise_bound, args=(self._bound,), name="mrcore-clock", daemon=True).start()
 
@@ -152,7 +152,7 @@ class ProcessClock:
 
     def _set_bound(self, bound: int) -> None:
         self._bound = bound
-        self._near = bound - (LEAD_MS // 2 << COUNTER_BITS)
+        self._renew_at = bound - (LEAD_MS // 2 << COUNTER_BITS)
 
 
 _clock = ProcessClock()

@@ -26,12 +26,12 @@ if TYPE_CHECKING:
 
     from mrcore.net.addresses import Address
     from mrcore.net.event_loop import EventLoop
-    from mrcore.net.greeting import Known, PeerConnection
+    from mrcore.net.greeting import AuthenticatedConnection, PeerConnection
     from mrcore.net.redialler import Dialling
     from mrcore.net.tokens import TokenSource
     from mrcore.wire.greetings import Role
 
-    Dial = Callable[[Callable[[Known], None], Callable[[MrcoreError], None]], Dialling]
+    Dial = Callable[[Callable[[AuthenticatedConnection], None], Callable[[MrcoreError], None]], Dialling]
 
 QUEUED_BYTES_MAX = 64 << 20
 """Messages to a replica are dropped while this much is queued for it."""
@@ -65,7 +65,7 @@ class ReconnectingConnection(abc.ABC):
         self._redialler = dial(self._adopt, self._on_connect_failed)
 
     @abc.abstractmethod
-    def _on_connected(self, known: Known) -> None:
+    def _on_connected(self, known: AuthenticatedConnection) -> None:
         """Called before the first message of a connection. Messages sent on earlier connections may be lost."""
 
     @abc.abstractmethod
@@ -106,7 +106,7 @@ class ReconnectingConnection(abc.ABC):
             self.connection = None
             self._on_disconnected(reason, pause_s)
 
-    def _adopt(self, authenticated: Known) -> None:
+    def _adopt(self, authenticated: AuthenticatedConnection) -> None:
         self.connection = authenticated.connection
         self._frames = self._new_frames()
         self._loop.watch(authenticated.connection.fd, select.POLLIN, self._on_ready)
@@ -118,7 +118,7 @@ class ReconnectingConnection(abc.ABC):
         if connection is None:
             return
         if mask & select.POLLOUT:
-            connection.go_on()
+            connection.on_writable()
         while mask & ~select.POLLOUT and self.connection is connection:
             data = connection.receive()
             if data is None:
@@ -187,7 +187,7 @@ class ReplicaConnection(ReconnectingConnection):
         """Queues a message; returns False if there is no connection, or its queue is full."""
         return self.connection is not None and self.connection.waiting <= QUEUED_BYTES_MAX and self._send_frame(payload)
 
-    def _on_connected(self, known: Known) -> None:
+    def _on_connected(self, known: AuthenticatedConnection) -> None:
         self._connected_at = time.monotonic()
         self._handler.on_connected(self)
 
@@ -195,9 +195,9 @@ class ReplicaConnection(ReconnectingConnection):
         self._handler.on_message(self, payload)
 
     def _on_disconnected(self, reason: str, pause_s: float) -> None:
-        self._redialler.again(REFUSED_S if time.monotonic() - self._connected_at < REFUSED_S else pause_s)
+        self._redialler.schedule_retry(REFUSED_S if time.monotonic() - self._connected_at < REFUSED_S else pause_s)
 
     def _on_connect_failed(self, error: MrcoreError) -> None:
-        self._redialler.again(REFUSED_S if is_rejection(error) else 0.0)
+        self._redialler.schedule_retry(REFUSED_S if is_rejection(error) else 0.0)
         if is_rejection(error):
             self._handler.on_auth_failed(self, error)

@@ -22,15 +22,15 @@ if TYPE_CHECKING:
 
     from mrcore.net.addresses import Address, Endpoint
     from mrcore.net.event_loop import EventLoop
-    from mrcore.net.greeting import Known
+    from mrcore.net.greeting import AuthenticatedConnection
     from mrcore.net.tokens import TokenSource
     from mrcore.wire.greetings import Role
 
-_DICE = random.Random()  # separate from the global generator, which the program may have seeded
+_JITTER_RANDOM = random.Random()  # separate from the global generator, which the program may have seeded
 # Chosen so that work resumes within 2 seconds after the coordinator is back.
 FIRST_PAUSE_S = 0.2
 LAST_PAUSE_S = 1.5
-TURN_S = 0.02
+REDIRECT_PAUSE_S = 0.02
 NEVER = float("inf")
 
 
@@ -42,11 +42,11 @@ class Dialling(Protocol):
         """Seconds until :meth:`tick` is due, or None if nothing is pending."""
         ...
 
-    def again(self, least_s: float = 0.0) -> None:
+    def schedule_retry(self, least_s: float = 0.0) -> None:
         """Schedules a new attempt, about ``least_s`` or more from now, after a connection has ended or failed."""
         ...
 
-    def turn_to(self, where: str) -> None:
+    def redirect_to(self, where: str) -> None:
         """Redirects the next attempt to the address of the leading coordinator."""
         ...
 
@@ -67,8 +67,9 @@ class Redialler:
         addresses: the coordinator's addresses, which are tried in order.
         me: the role and the name with which this process authenticates.
         tokens: provides the token for this role.
-        connected: called with each new connection. The caller calls :meth:`again` when it has ended.
-        failed: called with the error of a failed attempt. The caller calls :meth:`again` if a retry can succeed.
+        connected: called with each new connection. The caller calls :meth:`schedule_retry` when it has ended.
+        failed: called with the error of a failed attempt. The caller calls :meth:`schedule_retry` if a retry can
+            succeed.
         pin: the required certificate hash. None accepts any certificate, since the handshake authenticates the peer.
     """
 
@@ -78,7 +79,7 @@ class Redialler:
         addresses: Sequence[Address],
         me: tuple[Role, str],
         tokens: TokenSource,
-        connected: Callable[[Known], None],
+        connected: Callable[[AuthenticatedConnection], None],
         failed: Callable[[MrcoreError], None],
         pin: bytes | None = None,
     ) -> None:
@@ -87,17 +88,17 @@ class Redialler:
         self._me = me
         self._tokens = tokens
         self._pin = pin
-        self._tell_connected = connected
-        self._tell_failed = failed
+        self._on_connected = connected
+        self._on_failed = failed
         self._dialler: Dialler | None = None
         self._pause_s = FIRST_PAUSE_S
         self._next = time.monotonic()
         self._is_closed = False
         self._has_connected = False
-        self._turns = 0
-        self._turned = 0.0
+        self._recent_redirects = 0
+        self._last_redirect_s = 0.0
 
-    def turn_to(self, where: str) -> None:
+    def redirect_to(self, where: str) -> None:
         """Moves the leader's address to the front, and schedules a connection attempt soon.
 
         When that connection ends, the address moves to the back, because the leader may have died.
@@ -105,16 +106,16 @@ class Redialler:
         address = parse_addresses(where, COORDINATOR_PORT)[0]
         now = time.monotonic()
         # Back off on repeated redirects: two coordinators may each believe that the other leads.
-        self._turns = self._turns + 1 if now - self._turned < LAST_PAUSE_S else 0
-        self._turned = now
+        self._recent_redirects = self._recent_redirects + 1 if now - self._last_redirect_s < LAST_PAUSE_S else 0
+        self._last_redirect_s = now
         self._addresses = [address, *(other_address for other_address in self._addresses if other_address != address)]
-        self._next = now + min(LAST_PAUSE_S, TURN_S * 2**self._turns)
+        self._next = now + min(LAST_PAUSE_S, REDIRECT_PAUSE_S * 2**self._recent_redirects)
 
-    def again(self, least_s: float = 0.0) -> None:
+    def schedule_retry(self, least_s: float = 0.0) -> None:
         """Schedules the next attempt after the backoff or ``least_s``, whichever is longer, with 25 % jitter."""
         if self._has_connected:
             self._addresses = [*self._addresses[1:], self._addresses[0]]
-        self._next = time.monotonic() + max(least_s, self._pause_s) * _DICE.uniform(0.75, 1.25)
+        self._next = time.monotonic() + max(least_s, self._pause_s) * _JITTER_RANDOM.uniform(0.75, 1.25)
         self._pause_s = min(LAST_PAUSE_S, 2 * self._pause_s)
 
     def close(self) -> None:
@@ -173,12 +174,12 @@ class Redialler:
         except MrcoreError as error:  # the token file is corrupt, or there are too many open files
             self._fail(error)
 
-    def _connected(self, authenticated: Known) -> None:
+    def _connected(self, authenticated: AuthenticatedConnection) -> None:
         self._dialler = None
         self._pause_s = FIRST_PAUSE_S
         self._has_connected = True
-        self._tell_connected(authenticated)
+        self._on_connected(authenticated)
 
     def _fail(self, error: MrcoreError) -> None:
         self._dialler = None
-        self._tell_failed(error)
+        self._on_failed(error)

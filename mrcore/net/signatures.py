@@ -62,14 +62,14 @@ class SignatureVerifier:
     """Verifies signatures, and caches the valid ones. Not thread-safe."""
 
     def __init__(self) -> None:
-        self._held: dict[tuple[bytes, bytes, bytes], None] = {}
+        self._verified: dict[tuple[bytes, bytes, bytes], None] = {}
 
     def holds(self, public: bytes, data: bytes, signature: bytes) -> bool:
         """Returns whether ``signature`` is valid for ``data`` and the public key. Malformed input returns False."""
         if len(public) != KEY_BYTES or len(signature) != SIGNATURE_BYTES:
             return False
         key = public, signature, hashlib.sha256(data).digest()
-        if key in self._held:
+        if key in self._verified:
             return True
         try:
             _public_key(public).verify(signature, data)
@@ -77,7 +77,7 @@ class SignatureVerifier:
             raise
         except Exception:  # InvalidSignature, or a malformed key
             return False
-        self._held[key] = None
-        if len(self._held) > REMEMBERED_MAX:
-            del self._held[next(iter(self._held))]
+        self._verified[key] = None
+        if len(self._verified) > REMEMBERED_MAX:
+            del self._verified[next(iter(self._verified))]
         return True

@@ -1,8 +1,8 @@
 """A non-blocking TCP connection with optional TLS, which queues outgoing bytes and records how it ended.
 
 It has the methods of :class:`mrcore.net.unix.LocalConnection`, and a poll(2) loop uses it in the same way. On POLLOUT,
-the loop calls ``go_on``. On any other event, it calls ``receive`` until that returns None, or empty bytes at the end of
-the stream.
+the loop calls ``on_writable``. On any other event, it calls ``receive`` until that returns None, or empty bytes at the
+end of the stream.
 
 **How a connection ends** determines what a coordinator may conclude, so check ``end`` after ``receive`` has returned
 empty bytes. ``ORDERLY`` means that the peer process closed the connection or exited, so its attempts are over. That
@@ -88,11 +88,11 @@ class TcpConnection:
         self._watch = watch
         self._tls = tls
         self._queue = bytearray()  # plaintext waiting to be sent
-        self._sealed: bytes | bytearray = b""  # the next bytes for the socket, already encrypted
+        self._wire_bytes: bytes | bytearray = b""  # the next bytes for the socket, already encrypted
         self._closing = False
         self._watched = select.POLLIN
         watch(self.fd, select.POLLIN)
-        self.go_on()  # a TLS client sends the first message
+        self.on_writable()  # a TLS client sends the first message
 
     def hosts(self) -> tuple[str, str] | None:
         """Returns the local and remote IP addresses, or None if the connection is not over IP or has ended."""
@@ -113,7 +113,7 @@ class TcpConnection:
     @property
     def waiting(self) -> int:
         """The number of queued bytes that have not been sent yet."""
-        return len(self._queue) + len(self._sealed)
+        return len(self._queue) + len(self._wire_bytes)
 
     def send(self, data: bytes) -> None:
         """Queues bytes for sending. Raises OSError if the connection has ended or the queue is full.
@@ -139,14 +139,14 @@ class TcpConnection:
         except BlockingIOError:
             return None
         except OSError as error:
-            self._note(error)
+            self._record_end(error)
             return b""
         if not data:
             self.end = self.end or End.ORDERLY
         self.received += len(data)
         return data if self._tls is None or not data else self._decrypted(self._tls, data)
 
-    def go_on(self) -> None:
+    def on_writable(self) -> None:
         """Sends as many queued bytes as the socket accepts. Call it on POLLOUT."""
         with contextlib.suppress(OSError):  # `receive` reports the error
             self._push()
@@ -164,17 +164,17 @@ class TcpConnection:
         """Closes the connection cleanly, after the queued bytes have been sent."""
         self._closing = True
         if self.end is not None:
-            self._let_go()
+            self._close_socket()
         else:
-            self._await_room()
+            self._update_poll_mask()
 
     def abort(self) -> None:
         """Closes the connection with a reset instead of a clean shutdown. Queued bytes are lost."""
         if self._link.fileno() >= 0:
             self._link.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)
-        self._let_go()
+        self._close_socket()
 
-    def _let_go(self) -> None:
+    def _close_socket(self) -> None:
         self.end = self.end or End.OURS
         if self._link.fileno() >= 0:
             self._watch(self.fd, 0)
@@ -188,7 +188,7 @@ class TcpConnection:
             self.error = error
             self.end = End.GARBLED
             plain = b""
-        self.go_on()  # TLS may have to answer
+        self.on_writable()  # TLS may have to answer
         return plain or (None if self.error is None else b"")
 
     def _push(self) -> None:
@@ -198,23 +198,23 @@ class TcpConnection:
             OSError: the connection has ended.
         """
         try:
-            while self._sealed or self._seal():
-                self._sealed = self._sealed[self._link.send(self._sealed) :]
+            while self._wire_bytes or self._prepare_wire_bytes():
+                self._wire_bytes = self._wire_bytes[self._link.send(self._wire_bytes) :]
         except BlockingIOError:
             pass
         except OSError as error:
-            self._note(error)
+            self._record_end(error)
             self._queue.clear()
-            self._sealed = b""
+            self._wire_bytes = b""
             raise
         finally:
-            self._await_room()
+            self._update_poll_mask()
 
-    def _seal(self) -> bool:
-        """Fills ``_sealed`` with pending TLS output or the next encrypted chunk. Returns whether there is any."""
+    def _prepare_wire_bytes(self) -> bool:
+        """Fills ``_wire_bytes`` with pending TLS output or the next encrypted chunk. Returns whether there is any."""
         tls = self._tls
         if tls is not None and (tls_output := tls.take()):
-            self._sealed = tls_output
+            self._wire_bytes = tls_output
             return True
         if not self._queue or self.binding is None:
             return False
@@ -222,21 +222,21 @@ class TcpConnection:
         del self._queue[:RECEIVE_BYTES]
         if tls is not None:
             tls.encrypt(piece)
-        self._sealed = piece if tls is None else tls.take()
+        self._wire_bytes = piece if tls is None else tls.take()
         return True
 
-    def _await_room(self) -> None:
+    def _update_poll_mask(self) -> None:
         """Waits for POLLOUT only while bytes are pending, and completes a close once all are sent."""
-        if self._closing and not (self._queue or self._sealed):
-            self._let_go()
-        mask = select.POLLIN | (select.POLLOUT if self._sealed else 0)
-        if self._closing and self._sealed:  # no more reads, so incoming data must not wake the loop
+        if self._closing and not (self._queue or self._wire_bytes):
+            self._close_socket()
+        mask = select.POLLIN | (select.POLLOUT if self._wire_bytes else 0)
+        if self._closing and self._wire_bytes:  # no more reads, so incoming data must not wake the loop
             mask = select.POLLOUT
         if mask != self._watched and self._link.fileno() >= 0:
             self._watched = mask
             self._watch(self.fd, mask)
 
-    def _note(self, error: OSError) -> None:
+    def _record_end(self, error: OSError) -> None:
         """Sets ``end`` from a socket error. Only the first error counts, since the kernel reports the cause once.
 
         A broken pipe means that the peer had closed before we sent, which is an orderly end.

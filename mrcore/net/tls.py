@@ -62,7 +62,7 @@ class TlsFilter:
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_side=binding is not None)
-        self._agree()  # on the client side, this produces the ClientHello
+        self._continue_handshake()  # on the client side, this produces the ClientHello
 
     def decrypt(self, data: bytes) -> bytes:
         """Consumes bytes from the network, and returns all plaintext that is now available.
@@ -74,7 +74,7 @@ class TlsFilter:
             AuthenticationError: the certificate is not the one that was pinned.
         """
         self._incoming.write(data)
-        if self.binding is None and not self._agree():
+        if self.binding is None and not self._continue_handshake():
             return b""
         pieces = []
         try:
@@ -94,7 +94,7 @@ class TlsFilter:
         """Removes and returns the bytes to send to the peer. Any other method may produce some."""
         return self._outgoing.read()
 
-    def _agree(self) -> bool:
+    def _continue_handshake(self) -> bool:
         """Advances the TLS handshake and returns whether it is complete. On completion, checks the pin."""
         try:
             self._tls.do_handshake()

@@ -121,7 +121,7 @@ def parse_tokens(text: bytes, where: str) -> Tokens:
     return Tokens(*[tuple(kind_tokens) for kind_tokens in by_kind.values()])
 
 
-def usual_file() -> bytes:
+def default_token_file() -> bytes:
     """Returns the path of the default token file."""
     folder = os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config")
     return os.fsencode(os.path.join(folder, "mrcore", "token"))
@@ -140,9 +140,9 @@ class TokenSource:
     def __init__(self, file: bytes | None = None) -> None:
         explicit_file = file or os.fsencode(os.environ.get(FILE_VARIABLE, ""))
         value = "" if explicit_file else os.environ.get(VARIABLE, "")
-        self._path = b"" if value else explicit_file or usual_file()
+        self._path = b"" if value else explicit_file or default_token_file()
         self.where = f"the variable {VARIABLE}" if value else shown(self._path)
-        self._stamp = self._look()
+        self._stamp = self._file_version()
         if value:
             self._tokens = parse_tokens(os.fsencode(value), self.where)
         elif not explicit_file and not os.path.lexists(self._path):
@@ -219,7 +219,7 @@ class TokenSource:
 
     def _current(self) -> Tokens:
         """Returns the tokens, rereading the file if it has changed. If that fails, the previous tokens stay valid."""
-        stamp = self._look()
+        stamp = self._file_version()
         if stamp not in (None, self._stamp):
             self._stamp = stamp
             try:
@@ -228,7 +228,7 @@ class TokenSource:
                 self._stamp = None  # it may be being edited; retry next time
         return self._tokens
 
-    def _look(self) -> tuple[int, int, int] | None:
+    def _file_version(self) -> tuple[int, int, int] | None:
         """Returns the token file's (inode, mtime, size), or None if it is missing or not a regular file."""
         try:
             status = os.stat(self._path)
@@ -247,7 +247,7 @@ def no_peer_token(where: str) -> str:
 
 def file_to_write(file: bytes | None) -> bytes:
     """Returns the path that ``mrcore token new`` writes: ``file``, ``$MRCORE_TOKEN_FILE`` or the default file."""
-    return file or os.fsencode(os.environ.get(FILE_VARIABLE, "")) or usual_file()
+    return file or os.fsencode(os.environ.get(FILE_VARIABLE, "")) or default_token_file()
 
 
 def make_file(path: bytes, *, replace: bool) -> None:

@@ -61,7 +61,7 @@ class LocalConnection:
         except OSError:
             return b""
 
-    def go_on(self) -> None:
+    def on_writable(self) -> None:
         """Sends as many queued bytes as the socket accepts. Call it on POLLOUT."""
         try:
             while self._queue:

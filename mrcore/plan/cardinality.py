@@ -15,7 +15,7 @@ import math
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Col
 from mrcore.plan import nodes
-from mrcore.plan.joins import renamed
+from mrcore.plan.joins import right_output_names
 from mrcore.plan.properties import columns_of
 from mrcore.plan.selectivity import selectivity
 from mrcore.plan.table_statistics import statistics_of_table
@@ -30,7 +30,7 @@ ANTI_MIN = 0.1  # an anti join is assumed to keep at least this fraction of its 
 _KEEPS_ROWS = nodes.Select | nodes.Order | nodes.Checkpoint | nodes.Cache | nodes.RowIndex
 
 
-class Values(NamedTuple):
+class ColumnEstimate(NamedTuple):
     """The estimated statistics of a column.
 
     Attributes:
@@ -49,7 +49,7 @@ class Estimator:
 
     def __init__(self) -> None:
         self._rows: dict[bytes, float | None] = {}
-        self._values: dict[tuple[bytes, str], Values] = {}
+        self._values: dict[tuple[bytes, str], ColumnEstimate] = {}
         self._tables: dict[bytes, TableStatistics] = {}
 
     def rows(self, node: Node) -> float | None:
@@ -63,7 +63,7 @@ class Estimator:
                 self._rows[top.digest] = None if count is None else max(1.0, count)
         return self._rows[node.digest]
 
-    def values(self, node: Node, name: str, depth: int = 0) -> Values:
+    def values(self, node: Node, name: str, depth: int = 0) -> ColumnEstimate:
         """Returns the estimate for a column of a node whose :meth:`rows` are known."""
         if (node.digest, name) not in self._values:
             self._values[node.digest, name] = self._trace(node, name, depth)
@@ -114,29 +114,31 @@ class Estimator:
         min_rows_by_kind = {"left": left_rows, "right": right_rows, "outer": max(left_rows, right_rows)}
         return max(rows, min_rows_by_kind.get(join.how, 0.0))
 
-    def _trace(self, node: Node, name: str, depth: int) -> Values:
+    def _trace(self, node: Node, name: str, depth: int) -> ColumnEstimate:
         """Returns the estimate for a column by tracing it back to its table. ``depth`` counts the nodes passed."""
         rows = self.known_rows(node)
         if isinstance(node, nodes.Table):
             column = next((column for column in node.columns if column.name == name), None)
             bounds = None if column is None else self._tables[node.digest].bounds(column)
             domain = rows if bounds is None else min(rows, bounds[1] - bounds[0] + 1)
-            return Values(domain, domain, bounds)
+            return ColumnEstimate(domain, domain, bounds)
         origin = _origin_of(node, name) if depth < DEPTH_MAX else None
         if origin is None:
-            return Values(rows, rows)
+            return ColumnEstimate(rows, rows)
         source, source_name = origin
         values = self.values(source, source_name, depth + 1)
         distinct = min(values.distinct, rows)
         if isinstance(node, nodes.Where | nodes.Join):
-            distinct = distinct_left(values.distinct, self.known_rows(source), rows)
+            distinct = distinct_remaining(values.distinct, self.known_rows(source), rows)
         if isinstance(node, nodes.Join) and node.how in ("inner", "semi") and name in node.left_on:
             right_key = self.values(node.right, node.right_on[node.left_on.index(name)], depth + 1)
-            return Values(min(values.domain, right_key.domain), min(distinct, right_key.distinct), values.bounds)
+            return ColumnEstimate(
+                min(values.domain, right_key.domain), min(distinct, right_key.distinct), values.bounds
+            )
         return values._replace(distinct=distinct)
 
 
-def distinct_left(distinct: float, rows_before: float, rows_after: float) -> float:
+def distinct_remaining(distinct: float, rows_before: float, rows_after: float) -> float:
     """Returns how many distinct values remain in a random selection of rows (Cardenas, CACM 18(5), 1975)."""
     if rows_after >= rows_before:
         return distinct
@@ -160,5 +162,9 @@ def _origin_of(node: Node, name: str) -> tuple[Node, str] | None:
         return (node.inputs[0], name) if name in node.step.kept else None
     if isinstance(node, nodes.Join):
         left, right = [[column.name for column in columns_of(side) or ()] for side in node.inputs]
-        return (node.left, name) if name in left else (node.right, dict(renamed(node, left, right)).get(name, name))
+        return (
+            (node.left, name)
+            if name in left
+            else (node.right, dict(right_output_names(node, left, right)).get(name, name))
+        )
     return (node.inputs[0], name) if len(node.inputs) == 1 else None

@@ -55,7 +55,7 @@ JOINS_IN_ORDER = ("inner", "left", "semi", "anti")  # each output row of these j
 _LONGEST_MONTH = 32 * DAY  # allows for a change of the time zone's UTC offset
 
 
-def leave_out_repeats(plan: Node) -> Node:
+def apply_event_deduplication(plan: Node) -> Node:
     """Returns a plan that applies ``distinct(within=...)`` even where no window follows it."""
 
     def change(node: Node) -> Node:
@@ -203,13 +203,13 @@ def _carry_times(rows: Node, steps: Sequence[Node], *, with_order: bool) -> Node
         elif isinstance(step, Apply):
             step = replace(step, code=WithTimes(step.kind, step.code, carried_types))
         elif isinstance(step, Join):
-            rows = known_only(rows)
-            step = replace(step, right=known_only(step.right), maintain_order="left" if with_order else "")
-        rows = step.reading((rows, *step.inputs[1:]))
+            rows = select_known_columns(rows)
+            step = replace(step, right=select_known_columns(step.right), maintain_order="left" if with_order else "")
+        rows = step.with_inputs((rows, *step.inputs[1:]))
     return rows
 
 
-def known_only(rows: Node) -> Node:
+def select_known_columns(rows: Node) -> Node:
     """Returns a plan that drops the JSON keys missing from the schema, as a join in a stream does."""
     columns = columns_of(rows)
     if columns is None or has_all_columns(rows) or (schema_of(rows) or NO_COLUMNS).inner:
@@ -239,7 +239,7 @@ def _with_clocks(timed: EventTime, method: str, *, with_order: bool) -> list[Nod
         return [_with_clock(timed)]
     steps, base = steps_with_times(timed.input)
     if isinstance(base, Union):  # each file has a watermark of its own
-        branches = [timed.reading((branch,)) for branch in united_rows(timed.input)]
+        branches = [timed.with_inputs((branch,)) for branch in split_union(timed.input)]
         return [rows for branch in branches for rows in timed_branches(branch, method, with_order=with_order)]
     if any(map(is_operator, timed_origins(timed.input))):
         return [_retimed(timed, rows) for rows in timed_branches(timed.input, method)]
@@ -254,7 +254,7 @@ def _with_clocks(timed: EventTime, method: str, *, with_order: bool) -> list[Nod
     return [_with_clock(timed)]
 
 
-def united_rows(plan: Node) -> list[Node]:
+def split_union(plan: Node) -> list[Node]:
     """Splits a union followed by time-preserving steps into one plan per branch.
 
     Returns ``[plan]`` if there is no such union.
@@ -269,7 +269,7 @@ def _on_top_of(rows: Node, steps: Sequence[Node]) -> Node:
     Unlike :func:`mrcore.plan.nodes.on_top_of`, this accepts joins, which keep their right input.
     """
     for step in reversed(steps):
-        rows = step.reading((rows, *step.inputs[1:]))
+        rows = step.with_inputs((rows, *step.inputs[1:]))
     return rows
 
 
@@ -290,7 +290,7 @@ def _below_joins(timed: EventTime, steps: list[Node]) -> Node | None:
                 f"with_time({name!r}) after a join needs a column that was read from the input: call with_time() "
                 "before join()"
             )
-    return _on_top_of(timed.reading((join_input,)), crossed_steps)
+    return _on_top_of(timed.with_inputs((join_input,)), crossed_steps)
 
 
 def _keeps_column(step: Node, name: str) -> bool:
@@ -313,7 +313,7 @@ def _retimed(timed: EventTime, rows: Node) -> Node:
     """Returns a plan that assigns new event times to an operator's output.
 
     A row is late if its new time precedes its old time by more than the out-of-orderness bound plus the operator's own
-    lag (see :func:`_reach_of`).
+    lag (see :func:`_max_time_lag`).
     """
     clock = timed.clock
     columns = columns_of(rows)
@@ -326,12 +326,12 @@ def _retimed(timed: EventTime, rows: Node) -> Node:
     rows = _with_clock(replace(timed, input=untimed, clock=replace(clock, disorder=-1, future=-1, idle=-1)))
     if clock.disorder < 0:
         return Delayed(rows, ((TIMES[1], _NEVER_LATE),), keeps=True, delay=DURATION_MAX)
-    delay = clock.disorder + max(map(_reach_of, timed_origins(timed.input)))
+    delay = clock.disorder + max(map(_max_time_lag, timed_origins(timed.input)))
     watermark = Call("subtract", (Col(_EARLIER_TIME), Lit(delay + 1)))
     return Delayed(rows, ((TIMES[1], watermark),), keeps=True, delay=delay)
 
 
-def _reach_of(origin: Node) -> int:
+def _max_time_lag(origin: Node) -> int:
     """Returns how many microseconds a time column in an operator's output can precede the row's event time.
 
     For example, ``window_start`` precedes it by the size of the window.

@@ -24,7 +24,7 @@ from mrcore.plan.narrow_floats import fit_comparison
 from mrcore.plan.nodes import Select
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
-from mrcore.plan.text_numbers import check_order, fit_columns, fit_numbers, tell_of_keys
+from mrcore.plan.text_numbers import check_order, fit_columns, fit_numbers, note_float_keys
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from mrcore.plan.logical_types import Value
     from mrcore.plan.nodes import Node
 
-_USE_ORDER = ("less", "math.least", "math.greatest", "math.clip", "list.min", "list.max", "list.sort")
+_ORDERING_OPERATIONS = ("less", "math.least", "math.greatest", "math.clip", "list.min", "list.max", "list.sort")
 
 
 def fit_expression(rows: Node, expression: Expression) -> Expression:
@@ -50,7 +50,7 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
             return arguments[0]
         if (comparison := fit_comparison(operation, arguments)) is not None:
             return apply(operation, *arguments)._replace(expression=comparison)
-        for argument in arguments if operation in _USE_ORDER else ():
+        for argument in arguments if operation in _ORDERING_OPERATIONS else ():
             check_order(rows, argument)
         coerced_call = None
         has_duration = any(argument.logical.unit for argument in arguments)
@@ -90,7 +90,7 @@ def fit_join_keys(sides: Sequence[Node], keys: Sequence[Sequence[str]]) -> list[
         UsageError: a timedelta key is joined with a key that is not a duration.
     """
     pairs = list(zip(*keys, strict=True))
-    sides = _fit_meeting_columns(sides, pairs, is_join=True)
+    sides = _coerce_matching_columns(sides, pairs, is_join=True)
     schemas = [schema_of(side) or NO_COLUMNS for side in sides]
     for pair in pairs:
         units = [schema.logical_type(name).unit for schema, name in zip(schemas, pair, strict=True)]
@@ -101,7 +101,7 @@ def fit_join_keys(sides: Sequence[Node], keys: Sequence[Sequence[str]]) -> list[
             )
     coerced_sides = []
     for rows, names, other_schema, other_keys in zip(sides, keys, schemas[::-1], keys[::-1], strict=True):
-        tell_of_keys(rows, names, meets_others=True)
+        note_float_keys(rows, names, meets_others=True)
         other_columns = {
             name: other_schema[other] for name, other in zip(names, other_keys, strict=True) if other in other_schema
         }
@@ -112,10 +112,10 @@ def fit_join_keys(sides: Sequence[Node], keys: Sequence[Sequence[str]]) -> list[
 def fit_units(branches: Sequence[Node]) -> list[Node]:
     """Returns the branches of a union, with each duration column converted to a common unit."""
     columns = (schema_of(branches[0]) or NO_COLUMNS).columns
-    return _fit_meeting_columns(branches, [[column.name] * len(branches) for column in columns], is_join=False)
+    return _coerce_matching_columns(branches, [[column.name] * len(branches) for column in columns], is_join=False)
 
 
-def _fit_meeting_columns(
+def _coerce_matching_columns(
     inputs: Sequence[Node], column_groups: Sequence[Sequence[str]], *, is_join: bool
 ) -> list[Node]:
     """Returns the inputs of a join or union, with matching duration columns converted to a common unit.

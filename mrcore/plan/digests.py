@@ -51,14 +51,14 @@ def digest_of(parts: list[Any] | tuple[Any, ...]) -> bytes:
     Scalars are hashed by type and value, structs and tuples by their fields, and other objects by identity.
     """
     # Wrap each nested digest in a list, so that it cannot collide with a bytes value.
-    plain = [part if type(part) in _PLAIN else [_part(part)] for part in parts]
+    plain = [part if type(part) in _PLAIN else [_digest_of_field(part)] for part in parts]
     try:
         return xxh3_128_digest(_encode(plain))
     except (UnicodeEncodeError, OverflowError):  # a lone surrogate, or an int of over 64 bits
         return xxh3_128_digest(ascii(plain).encode())
 
 
-def _part(value: Any) -> bytes:
+def _digest_of_field(value: Any) -> bytes:
     """Returns the 16-byte digest of one field value."""
     if isinstance(value, Digested):
         return value.digest
@@ -78,7 +78,7 @@ def _part(value: Any) -> bytes:
         items = digest_of(value) if partition_filter is None else digest_of([*value, partition_filter])
         return xxh3_128_digest((kind.__name__ + getattr(value, "decoding", "")).encode() + items)
     if kind is UserObject:
-        return _part(value.value)
+        return _digest_of_field(value.value)
     if isinstance(value, msgspec.Struct):
         return digest_of(
             [kind.__name__, *(field for field in msgspec.structs.astuple(value) if field is not msgspec.UNSET)]

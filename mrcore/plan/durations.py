@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from mrcore.base.notes import note
 from mrcore.engine.expr.expressions import TIMES, Call, Lit, mistyped, show
-from mrcore.plan.logical_types import ALIKE_OPERATIONS, SCALING_OPERATIONS, annotated, apply, evaluate, literal_in
+from mrcore.plan.logical_types import SAME_UNIT_OPERATIONS, SCALING_OPERATIONS, annotated, apply, evaluate, literal_in
 from mrcore.plan.schemas import DAYS, NO_COLUMNS, SECONDS, TIMEDELTA, LogicalType
 from mrcore.windowing.times import DAY, Period, show_period
 
@@ -25,14 +25,14 @@ if TYPE_CHECKING:
 
 SECONDS_A_DAY = 86_400
 _COMPARISONS = ("less", "equal")
-_ARITHMETIC = (*ALIKE_OPERATIONS, *SCALING_OPERATIONS, *_COMPARISONS, "absolute", "math.addend")
+_ARITHMETIC = (*SAME_UNIT_OPERATIONS, *SCALING_OPERATIONS, *_COMPARISONS, "absolute", "math.addend")
 
 
 def fit_durations(operation: str, arguments: Sequence[Value]) -> Value | None:
     """Returns the replacement for a call that has a duration argument, or None if the call needs no change."""
     if operation == "dt.total":
         return _total(*arguments)
-    if operation in ("add", "subtract") and (shifted_time := _moved_time(operation, *arguments)) is not None:
+    if operation in ("add", "subtract") and (shifted_time := _shift_time(operation, *arguments)) is not None:
         return shifted_time
     if operation not in _ARITHMETIC:
         return None
@@ -44,7 +44,7 @@ def fit_durations(operation: str, arguments: Sequence[Value]) -> Value | None:
         # A timedelta cannot be mixed with a plain number.
         operands = in_common_unit([_as_duration(operand) for operand in operands])
     if any(operand.logical.unit == TIMEDELTA for operand in operands):
-        return _of_timedeltas(operation, conditions, operands)
+        return _apply_to_timedeltas(operation, conditions, operands)
     return apply(operation, *conditions, *operands)
 
 
@@ -144,7 +144,7 @@ def _microseconds(duration: Value) -> Value | int:
     return _total(duration, "us", False)
 
 
-def _moved_time(operation: str, left: Value, right: Value) -> Value | None:
+def _shift_time(operation: str, left: Value, right: Value) -> Value | None:
     """Returns the expression for a time plus or minus a duration, or None if no such rewrite applies."""
     time, duration = (right, left) if operation == "add" and left.logical.unit else (left, right)
     # Only a date and an int can be added as plain numbers, as in day + (seconds / 86400).cast(int). In all other cases
@@ -177,7 +177,7 @@ def _moved_time(operation: str, left: Value, right: Value) -> Value | None:
     return shifted_time._replace(expression=annotated(shifted_time.expression, time.logical), logical=time.logical)
 
 
-def _of_timedeltas(operation: str, conditions: Sequence[Value], operands: Sequence[Value]) -> Value:
+def _apply_to_timedeltas(operation: str, conditions: Sequence[Value], operands: Sequence[Value]) -> Value:
     """Returns an operation on timedeltas, rewritten to compute on integer microseconds.
 
     Args:

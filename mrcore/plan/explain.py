@@ -47,7 +47,7 @@ _FUTURE = UNITS["h"]
 _LATER_OPTIONS = (
     "fills", "skip_lines", "escape", "comment", "lazy_quotes", "skip_spaces", "decimal", "thousands", "drop_empty_rows"
 )  # fmt: skip
-_NUMBERS = {(1_000_000, 1): "s", (1000, 1): "ms", (1, 1000): "ns"}
+_UNIT_BY_SCALE = {(1_000_000, 1): "s", (1000, 1): "ms", (1, 1000): "ns"}
 
 
 def show_chain(plan: Node, *, is_whole: bool = False) -> str:
@@ -195,7 +195,7 @@ def show_node(node: Node, max_chars: int = EXPRESSION_MAX) -> str:
     if isinstance(node, nodes.SortLines):
         return node.order.describe()
     if isinstance(node, nodes.Limit | nodes.Best | nodes.Sample):
-        return _show_part(node)
+        return _show_subset(node)
     if isinstance(node, nodes.Slice):
         return _show_slice(node)
     if isinstance(node, nodes.RowIndex):
@@ -251,7 +251,7 @@ def show_aggregates(aggregates: tuple[RowAggregate, ...]) -> str:
     return ", ".join(map(str, aggregates))
 
 
-def _show_part(node: nodes.Limit | nodes.Best | nodes.Sample) -> str:
+def _show_subset(node: nodes.Limit | nodes.Best | nodes.Sample) -> str:
     if isinstance(node, nodes.Limit):
         return f"limit({node.limit})"
     if isinstance(node, nodes.Sample):
@@ -309,7 +309,7 @@ def _show_time(node: _TimeNode) -> str:
 
 def _show_clock(clock: Clock) -> str:
     """Returns the arguments of ``with_time()`` that differ from their defaults, each preceded by a comma."""
-    unit = _NUMBERS.get((clock.multiply, clock.divide))
+    unit = _UNIT_BY_SCALE.get((clock.multiply, clock.divide))
     arguments = f", unit={unit!r}" if unit else ""
     if clock.disorder != _DISORDER:
         arguments += f", disorder={None if clock.disorder < 0 else show_duration(clock.disorder)!r}"

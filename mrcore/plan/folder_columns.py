@@ -20,7 +20,7 @@ from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.discovery.patterns import find_matches
 from mrcore.formats.row_form import NUMBERS, PLAIN_TYPES, POSITION_PATH, Column, Csv
 from mrcore.storage.inputs.mapped import open_input
-from mrcore.storage.inputs.remote_files import host_and_place, is_beside_output, read_at, size_of
+from mrcore.storage.inputs.remote_files import split_host_path, sidecar_file_exists, read_at, size_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.inputs import Input
     from mrcore.formats.discovery.paths import Paths
 
-_OFF = "--hive-partitioning off, in Python hive_partitioning=False"
+_DISABLE_HIVE_HINT = "--hive-partitioning off, in Python hive_partitioning=False"
 _MANIFEST_BYTES = 64 << 20
 
 
@@ -63,11 +63,13 @@ def find_folder_columns(
         [b""] if options.hive_partitioning else [os.path.join(path, b"") for path in encoded_paths if _is_folder(path)]
     )
     definite_values = _columns_below(first_files.values(), roots)
-    if (mismatch := _odd_one(definite_values)) is not None:
-        raise InputError(f"files have different partition columns: {mismatch}: read them separately, or add {_OFF}")
+    if (mismatch := _describe_mismatch(definite_values)) is not None:
+        raise InputError(
+            f"files have different partition columns: {mismatch}: read them separately, or add {_DISABLE_HIVE_HINT}"
+        )
     values_by_file = _columns_below(first_files.values(), [*roots, *_roots_of_patterns(encoded_paths, options)])
-    if (mismatch := _odd_one(values_by_file)) is not None:
-        options.tell(
+    if (mismatch := _describe_mismatch(values_by_file)) is not None:
+        options.note_once(
             f"name=value directories are not read as partition columns, because their names differ: {mismatch}"
         )
         values_by_file = definite_values
@@ -89,11 +91,11 @@ def find_folder_columns(
     for name in names:
         texts = list(dict.fromkeys([values[name] for values in values_by_file.values()]))
         if name in types:
-            column = _inferred(name, texts, {name: types[name]})
-        elif name in recorded_columns and _fit(texts, recorded_columns[name].type):
+            column = _infer_column(name, texts, {name: types[name]})
+        elif name in recorded_columns and _all_parse_as(texts, recorded_columns[name].type):
             column = _with_markers(recorded_columns[name], texts)
         else:
-            column = _lossless(_inferred(name, texts, {}), texts, options)
+            column = _as_text_if_lossy(_infer_column(name, texts, {}), texts, options)
         is_guessed = column.type == "string" and name not in types
         columns.append(
             msgspec.structs.replace(
@@ -108,7 +110,7 @@ def may_have_folder_columns(paths: Iterable[str | bytes]) -> bool:
     for path in map(os.fsencode, paths):
         if os.path.isdir(path) and any(b"=" in name for name in os.listdir(path)):
             return True
-        if is_url(path) or host_and_place(path) or (b"=" in path and os.path.lexists(path)):
+        if is_url(path) or split_host_path(path) or (b"=" in path and os.path.lexists(path)):
             return True
         if glob.has_magic(path) and next(find_matches(path), None) is not None:
             return True
@@ -116,7 +118,7 @@ def may_have_folder_columns(paths: Iterable[str | bytes]) -> bool:
 
 
 def _is_folder(path: bytes) -> bool:
-    return is_url(path) or os.path.isdir(path) or host_and_place(path) is not None
+    return is_url(path) or os.path.isdir(path) or split_host_path(path) is not None
 
 
 def _roots_of_patterns(paths: Sequence[bytes], options: Paths) -> list[bytes]:
@@ -150,7 +152,7 @@ def _columns_below(files: Iterable[bytes], roots: Sequence[bytes]) -> dict[bytes
     return values_by_file
 
 
-def _odd_one(values_by_file: Mapping[bytes, Mapping[str, str | None]]) -> str | None:
+def _describe_mismatch(values_by_file: Mapping[bytes, Mapping[str, str | None]]) -> str | None:
     """Returns message text naming a file whose partition columns differ from the first file's, or None if all agree."""
     first, names = next(iter(values_by_file.items()))
     different_file = next((file for file, columns in values_by_file.items() if list(columns) != list(names)), None)
@@ -170,7 +172,7 @@ def _written_columns(folders: Iterable[bytes]) -> dict[str, Column]:
                 outputs[os.path.dirname(folder)] = None
     columns: dict[str, Column] = {}
     for path in [os.path.join(output, OUTPUT_MANIFEST) for output in outputs]:
-        for column in _partition_columns(path) if is_beside_output(path) else ():
+        for column in _partition_columns(path) if sidecar_file_exists(path) else ():
             is_same = columns.get(column.name, column).type == column.type
             columns[column.name] = columns.get(column.name, column) if is_same else Column(column.name, "string")
     return columns
@@ -193,7 +195,7 @@ def _partition_columns(manifest: bytes) -> list[Column]:
     return [column for column in columns if column.type in PLAIN_TYPES and column.type != "binary"]
 
 
-def _fit(texts: Iterable[str | None], kind: str) -> bool:
+def _all_parse_as(texts: Iterable[str | None], kind: str) -> bool:
     """Whether all strings parse as values of type ``kind``."""
     try:
         for text in texts:
@@ -203,7 +205,7 @@ def _fit(texts: Iterable[str | None], kind: str) -> bool:
     return True
 
 
-def _inferred(name: str, texts: Iterable[str | None], types: Mapping[str, str]) -> Column:
+def _infer_column(name: str, texts: Iterable[str | None], types: Mapping[str, str]) -> Column:
     """Returns the column that CSV schema inference derives from these values and the declared ``types``."""
     from mrcore.formats.csv.csv_header import encode_row
     from mrcore.formats.csv.csv_sample import Sample
@@ -220,11 +222,11 @@ def _with_markers(column: Column, texts: Iterable[str | None]) -> Column:
     """
     if column.type != "string":
         return column
-    inferred = _inferred(column.name, texts, {})
+    inferred = _infer_column(column.name, texts, {})
     return inferred if inferred.output_type in NUMBERS else column
 
 
-def _lossless(column: Column, texts: Iterable[str | None], options: Paths) -> Column:
+def _as_text_if_lossy(column: Column, texts: Iterable[str | None], options: Paths) -> Column:
     """Returns the column, changed to text if a numeric type would merge values or alter their digits.
 
     An example is the version 3.10 next to 3.9. The user is notified of the change.
@@ -233,10 +235,10 @@ def _lossless(column: Column, texts: Iterable[str | None], options: Paths) -> Co
 
     values = [text for text in texts if text is not None]
     if column.numbers == "float" and not column.markers:  # inference already chose text; recurse only to print the note
-        _lossless(Column(column.name, "float"), values, options)
+        _as_text_if_lossy(Column(column.name, "float"), values, options)
     if column.type not in NUMBERS or not values:
         return column
-    numbers = {text: value_of(text, column.type) for text in values} if _fit(values, column.type) else {}
+    numbers = {text: value_of(text, column.type) for text in values} if _all_parse_as(values, column.type) else {}
     decimal_places = {len(text.partition(".")[2]) for text in values}
     first_spelling: dict[float, str] = {}  # by number
     for text in values:
@@ -254,7 +256,7 @@ def _lossless(column: Column, texts: Iterable[str | None], options: Paths) -> Co
             or not is_exact
             or first_spelling.setdefault(number, text) != text
         ):
-            options.tell(
+            options.note_once(
                 f"partition column {column.name} is text, because as a number {text!r} would lose digits or equal "
                 f"another value: for numbers, state its type: --type {column.name}=float, or in a schema"
             )

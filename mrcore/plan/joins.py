@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 HOWS = ("inner", "left", "right", "outer", "semi", "anti")
 JOINED_TYPES = ("json", "int", "float", "string", "bool")  # key types that can be joined with a json key
-SPARED = {
+FILTERABLE_SIDES = {
     "inner": ("left", "right"), "left": ("right",), "right": ("left",), "outer": (), "semi": ("left", "right"),
     "anti": ("right",), "cross": (),
 }  # fmt: skip
@@ -63,14 +63,14 @@ def joined_columns(node: Join, left: Sequence[Column], right: Sequence[Column]) 
                 output[left_key] = msgspec.structs.replace(output[left_key], type="float")
             elif right_columns[right_key].type == "json":
                 output[left_key] = msgspec.structs.replace(output[left_key], type="json")
-    for name, old_name in renamed(node, [column.name for column in left], [column.name for column in right]):
+    for name, old_name in right_output_names(node, [column.name for column in left], [column.name for column in right]):
         if name in output:
             raise UsageError(f"duplicate column name in a join: {name!r}: rename one with select(), or write suffix=")
         output[name] = msgspec.structs.replace(right_columns[old_name], name=name, path=())
     return tuple(output.values())
 
 
-def renamed(node: Join, left: Iterable[str], right: Iterable[str]) -> tuple[tuple[str, str], ...]:
+def right_output_names(node: Join, left: Iterable[str], right: Iterable[str]) -> tuple[tuple[str, str], ...]:
     """Returns ``(output name, input name)`` for each non-key column of a join's right input."""
     left_names = dict.fromkeys(left)
     return tuple(

@@ -20,39 +20,39 @@ from mrcore.plan.nodes import (
     Where,
     cached_in_nodes,
 )
-from mrcore.plan.properties import maker_of
+from mrcore.plan.properties import producer_of
 from mrcore.plan.schemas import unused_name
 
 
-def without_others(rows: Node, columns: tuple[Column, ...]) -> Node:
+def without_extra_keys(rows: Node, columns: tuple[Column, ...]) -> Node:
     """Returns a plan that drops the JSON keys outside ``columns``, which must list all known columns."""
-    if not may_have_more(rows):
+    if not may_have_extra_keys(rows):
         return rows
     from mrcore.engine.functions.known_columns import KnownColumns
 
     if isinstance(rows, RowIndex):  # native code can number rows only if they have no extra keys
         projection = tuple([(column.name, Col(column.name)) for column in columns[1:]])
-        return rows.reading((Select(without_others(rows.input, columns[1:]), projection),))
+        return rows.with_inputs((Select(without_extra_keys(rows.input, columns[1:]), projection),))
     return Apply(rows, "map_record", KnownColumns(columns))
 
 
 @cached_in_nodes()
-def may_have_more(rows: Node) -> bool:
+def may_have_extra_keys(rows: Node) -> bool:
     """Whether the rows may have JSON keys that are not in their schema."""
-    producer = maker_of(rows)
+    producer = producer_of(rows)
     if isinstance(producer, Table):
         return isinstance(producer.form, JsonLines) and not producer.form.is_closed and not producer.steps
     if isinstance(producer, Explode):
-        return may_have_more(producer.input)
+        return may_have_extra_keys(producer.input)
     if isinstance(producer, Select):
-        return producer.keeps and may_have_more(producer.input)
+        return producer.keeps and may_have_extra_keys(producer.input)
     if isinstance(producer, Apply):
         from mrcore.engine.functions.function_columns import FunctionColumns
         from mrcore.engine.functions.other_keys import KeysOfText
 
         keeps = isinstance(producer.code, FunctionColumns) and producer.code.keeps
-        return isinstance(producer.code, KeysOfText) or (keeps and may_have_more(producer.input))
-    return isinstance(producer, Join | RowIndex | Union) and any(map(may_have_more, producer.inputs))
+        return isinstance(producer.code, KeysOfText) or (keeps and may_have_extra_keys(producer.input))
+    return isinstance(producer, Join | RowIndex | Union) and any(map(may_have_extra_keys, producer.inputs))
 
 
 def distinct_rows(rows: Node, columns: tuple[Column, ...]) -> Node:

@@ -58,7 +58,9 @@ def keyed_node(
                 "named(user=str, ts='timestamp'), or pass schema= to process(); and give all datasets of a union the "
                 "same columns"
             )
-        names = dict.fromkeys([*[column.name for column in schema.columns if not _is_of_time(column.name)], *key])
+        names = dict.fromkeys(
+            [*[column.name for column in schema.columns if not _is_event_time_column(column.name)], *key]
+        )
         flags = [DELETED] if DELETED in names else []
         names.pop(DELETED, None)
         side_specs.append(Side(tuple([Column(name, schema[name].type) for name in names]), tuple(key)))
@@ -75,7 +77,7 @@ def keyed_node(
     return Keyed(tuple([branch for _, branch in inputs]), step, code, name)
 
 
-def _is_of_time(name: str) -> bool:
+def _is_event_time_column(name: str) -> bool:
     return name in (*TIMES, EVENT_TIME) or name.startswith(ORDER)
 
 

@@ -52,7 +52,7 @@ def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_
             field = f"{name}.{next(iter(shape), 'key')}"
             raise UsageError(f"explode() needs lists, but column {name!r} has objects: name a field, as in {field!r}")
         element_columns.append(Column(name, type_of_shape(shape_of_elements(shape))))
-        inferred_fields = list(_fields(shape_of_elements(shape), (name,)))[:FIELDS_MAX]
+        inferred_fields = list(_inferred_fields(shape_of_elements(shape), (name,)))[:FIELDS_MAX]
         inner += {column.name: column for column in (*inferred_fields, *_stated_fields(name, schema.inner))}.values()
     inner_names = {column.name for column in schema.inner}
     if names_to_copy := [name for name in names if name in inner_names or _has_nulls_inside(rows)]:
@@ -61,12 +61,12 @@ def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_
     return Explode(rows, row_spec.Explode(tuple(element_columns), empty_as_null, keep_nulls), fields)
 
 
-def _fields(shape: Shape, path: tuple[str, ...]) -> Iterator[Column]:
+def _inferred_fields(shape: Shape, path: tuple[str, ...]) -> Iterator[Column]:
     """Yields a column with a dotted name for each field of an object shape at ``path``, recursively."""
     for key, inner in shape.items() if isinstance(shape, dict) else ():
         kind = inner if isinstance(inner, str) else "json"
         yield Column(".".join((*path, key)), kind, guessed=True, path=(*path, key))
-        yield from _fields(inner, (*path, key))
+        yield from _inferred_fields(inner, (*path, key))
 
 
 def _stated_fields(name: str, inner: Iterable[Column]) -> Iterator[Column]:
@@ -135,7 +135,7 @@ def _dotted_name(rows: Node, objects: Expression, key: str) -> str:
     path = (*(schema[objects.name].path if "." in objects.name else ()), key)
     path = path if len(path) > 1 else (objects.name, key)
     field = next((column for column in schema.inner if column.path == path), None)
-    if field is None or path[0] in _exploded(rows) or is_ambiguous(rows, field):
+    if field is None or path[0] in _exploded_object_columns(rows) or is_ambiguous(rows, field):
         return ""
     # After other steps, looking up a JSON field by name needs Python, so avoid it. The exception is a field with a
     # declared type, which only that lookup converts.
@@ -249,10 +249,10 @@ def _has_nulls_inside(rows: Node) -> bool:
 
 
 @cached_in_nodes()
-def _exploded(rows: Node) -> frozenset[str]:
+def _exploded_object_columns(rows: Node) -> frozenset[str]:
     """Returns the names of the columns that ``explode()`` has turned into objects with known fields."""
     names = [column.path[0] for column in rows.inner] if isinstance(rows, Explode) else []
-    return frozenset(names).union(*map(_exploded, rows.inputs))
+    return frozenset(names).union(*map(_exploded_object_columns, rows.inputs))
 
 
 def _read_fields(rows: Node, names: Iterable[str]) -> dict[str, Expression]:
@@ -261,15 +261,17 @@ def _read_fields(rows: Node, names: Iterable[str]) -> dict[str, Expression]:
     No reader provides these fields as columns.
     """
     schema = schema_of(rows)
-    if schema is None or not schema.inner or not (exploded := _exploded(rows)):
+    if schema is None or not schema.inner or not (exploded := _exploded_object_columns(rows)):
         return {}
     wanted_names = set(names)
     return {
-        field.name: _field(field) for field in schema.inner if field.name in wanted_names and field.path[0] in exploded
+        field.name: _field_expression(field)
+        for field in schema.inner
+        if field.name in wanted_names and field.path[0] in exploded
     }
 
 
-def _field(column: Column) -> Expression:
+def _field_expression(column: Column) -> Expression:
     """Returns the expression that extracts a nested field by following the column's path."""
 
     def inside(value: Expression, key: str, kind: str = "json") -> Expression:
@@ -299,6 +301,6 @@ def read_fields(plan: Node) -> Node:
         if not (fields := _read_fields(rows, columns_used(node.by, node.aggregates))):
             return node
         rows = Select(rows, tuple(fields.items()), keeps=True)
-        return node.reading((rows if windows is None else windows.reading((rows,)),))
+        return node.with_inputs((rows if windows is None else windows.with_inputs((rows,)),))
 
-    return rebuild(plan, change) if _exploded(plan) else plan
+    return rebuild(plan, change) if _exploded_object_columns(plan) else plan

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
     from mrcore.plan.schemas import Schema
 
-ALIKE_OPERATIONS = ("add", "subtract", "remainder", "choose", "math.least", "math.greatest", "math.clip")
+SAME_UNIT_OPERATIONS = ("add", "subtract", "remainder", "choose", "math.least", "math.greatest", "math.clip")
 """Operations whose operands and result are the same kind of quantity, such as durations."""
 SCALING_OPERATIONS = ("multiply", "divide", "floor")
 _KEEPING_OPERATIONS = (
@@ -94,7 +94,7 @@ def apply(operation: str, *operands: Value | bool | float | str) -> Value:
     arguments = [argument if isinstance(argument, Value) else _of_literal(Lit(argument)) for argument in operands]
     call = Call(operation, tuple([argument.expression for argument in arguments]))
     kind = _type_of(call, arguments)
-    if operation.startswith("list.") and (value := _of_lists(call, kind, arguments)) is not None:
+    if operation.startswith("list.") and (value := _value_of_list_call(call, kind, arguments)) is not None:
         return value
     # These types have no unit or zone: for example, a date plus some days is not a duration.
     logical = PLAIN if kind in ("date", "bool", "string") else _logical_type_of(operation, arguments)
@@ -177,7 +177,7 @@ def _of_literal(literal: Lit) -> Value:
     return Value(literal, kind, PLAIN, computed_lineage(kind))
 
 
-def _of_lists(call: Call, kind: str, arguments: Sequence[Value]) -> Value | None:
+def _value_of_list_call(call: Call, kind: str, arguments: Sequence[Value]) -> Value | None:
     """Returns the :class:`Value` of a call that builds lists or extracts from them, or None for other list calls."""
     from mrcore.engine.expr.list_operations import GIVE_ELEMENT, GIVE_FIELD, KEEP_ELEMENTS, type_of_elements
 
@@ -218,7 +218,7 @@ def _logical_type_of(operation: str, arguments: Sequence[Value]) -> LogicalType:
         return LogicalType(unit=_UNITS[operation])
     if operation == "subtract" and all(argument.type in TIMES for argument in arguments):
         return LogicalType(unit=DAYS if arguments[0].type == arguments[1].type == "date" else SECONDS)
-    if operation in ALIKE_OPERATIONS:
+    if operation in SAME_UNIT_OPERATIONS:
         return common_logical_type([argument.logical for argument in arguments])
     if operation in SCALING_OPERATIONS:
         return _scaled(operation, *arguments)
@@ -284,13 +284,13 @@ def _lineage_of_choice(branches: Sequence[Value]) -> Lineage:
     Strings read from files keep their lineage, and hence their format, if the other branches are only null or time
     literals, as in ``fill_null``.
     """
-    lineages = [branch.lineage for branch in branches if not _fits_among_times(branch.expression)]
+    lineages = [branch.lineage for branch in branches if not _is_null_or_time_literal(branch.expression)]
     if not lineages or any(lineage.first.source is None for lineage in lineages):
         return computed_lineage("string")
     return Lineage(lineages[0].first, tuple(lineages), is_computed=True)
 
 
-def _fits_among_times(value: Expression) -> bool:
+def _is_null_or_time_literal(value: Expression) -> bool:
     """Whether an expression, ignoring a sort key prefix, is a literal that is null or parses as a time."""
     if isinstance(value, Call) and value.operation == CONCAT and _is_sort_key(value.arguments[0]):
         value = value.arguments[1]

@@ -18,7 +18,14 @@ from mrcore.engine.expr.expressions import INT_MAX
 from mrcore.engine.expr.wide_types import common_wide
 from mrcore.errors import MrcoreError, suppress_unless_outage
 from mrcore.formats.arrow.arrow_library import import_pyarrow
-from mrcore.formats.arrow.arrow_types import LIST_OF, changed, common_type, has_own_type, output_type, type_of_array
+from mrcore.formats.arrow.arrow_types import (
+    LIST_OF,
+    map_leaf_types,
+    common_type,
+    has_own_type,
+    output_type,
+    type_of_array,
+)
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_DECIMALS, WIDE_TYPES, JsonLines
 from mrcore.plan import nodes
 from mrcore.plan.schemas import ELEMENTS
@@ -86,7 +93,7 @@ def _arrow_type_of(origin: Origin, json_types: JsonTypes) -> Any:
         has_field = isinstance(arrow_type, arrow.StructType) and key in arrow_type.names
         arrow_type = arrow_type.field(0 if is_list else key).type if is_list or has_field else None
     for _ in range(origin.list_depth):
-        arrow_type = None if arrow_type is None else arrow.list_(changed(arrow_type))
+        arrow_type = None if arrow_type is None else arrow.list_(map_leaf_types(arrow_type))
     return arrow_type
 
 
@@ -104,7 +111,7 @@ def _as_list_of_entries(arrow_type: Any) -> Any:
 def shape_of(lineage: Lineage) -> Shape:
     """Returns the shape of a column's values, ignoring origins whose objects lack the extracted field."""
     shapes = [shape for shape in map(_shape_of_origin, lineage.origins) if shape is not None]
-    return _common(shapes or ["json"])
+    return _common_shape(shapes or ["json"])
 
 
 def type_of_shape(shape: Shape) -> str:
@@ -126,15 +133,15 @@ def _shape_of_origin(origin: Origin) -> Shape | None:
     if column.type != "json":
         shape = column.type
     elif isinstance(source, nodes.Items):
-        shape = _of_values(_values_in(source.items[:ITEMS_SEEN], column.name, origin.position))
+        shape = _shape_of_values(_values_in(source.items[:ITEMS_SEEN], column.name, origin.position))
     elif source is not None and is_json_value(origin):
-        shape = _of_json_files(source)
+        shape = _shape_of_json_files(source)
         path = (*(column.path or (column.name,)), *path)
     elif column.arrow.startswith(LIST_OF):  # this case avoids importing pyarrow
         shape = [column.arrow.removeprefix(LIST_OF)]
     else:
         wide = {stored.path: stored.kind for stored in column.stored_types if stored.kind != "ordered"}
-        shape = _of_arrow(output_type(column), (), wide) if has_own_type(column) else "json"
+        shape = _shape_of_arrow_type(output_type(column), (), wide) if has_own_type(column) else "json"
     for key in path:
         if key is ELEMENTS:
             shape = shape_of_elements(shape)
@@ -151,13 +158,13 @@ def _values_in(items: Iterable[Any], name: str, position: int) -> list[Any]:
     return by_name + [item[position] for item in items if isinstance(item, tuple) and position < len(item)]
 
 
-def _common(shapes: Sequence[Shape]) -> Shape:
+def _common_shape(shapes: Sequence[Shape]) -> Shape:
     """Returns a shape that can represent the values of all given shapes."""
     if all(isinstance(shape, list) for shape in shapes):
-        return [_common([shape_of_elements(shape) for shape in shapes])]
+        return [_common_shape([shape_of_elements(shape) for shape in shapes])]
     if objects := [shape for shape in shapes if isinstance(shape, dict)]:
         keys = dict.fromkeys(itertools.chain(*objects))
-        return {key: _common([fields[key] for fields in objects if key in fields]) for key in keys}
+        return {key: _common_shape([fields[key] for fields in objects if key in fields]) for key in keys}
     kinds = {type_of_shape(shape) for shape in shapes}
     if not kinds.isdisjoint(WIDE_TYPES):
         return common_wide(kinds) or "json"
@@ -166,14 +173,14 @@ def _common(shapes: Sequence[Shape]) -> Shape:
     return "float" if kinds == {"int", "float"} else "json"
 
 
-def _of_arrow(arrow_type: Any, path: ValuePath, wide_types: Mapping[ValuePath, str]) -> Shape:
+def _shape_of_arrow_type(arrow_type: Any, path: ValuePath, wide_types: Mapping[ValuePath, str]) -> Shape:
     """Returns the shape of the Arrow type at ``path``. ``wide_types`` overrides the types of leaves by path."""
     types = import_pyarrow().types
     arrow_type = _as_list_of_entries(arrow_type)
     if types.is_list(arrow_type) or types.is_large_list(arrow_type) or types.is_fixed_size_list(arrow_type):
-        return [_of_arrow(arrow_type.value_type, (*path, ELEMENTS), wide_types)]
+        return [_shape_of_arrow_type(arrow_type.value_type, (*path, ELEMENTS), wide_types)]
     if types.is_struct(arrow_type):
-        return {field.name: _of_arrow(field.type, (*path, field.name), wide_types) for field in arrow_type}
+        return {field.name: _shape_of_arrow_type(field.type, (*path, field.name), wide_types) for field in arrow_type}
     if path in wide_types and not types.is_floating(arrow_type):  # other files may store floats, or more decimal places
         is_decimal = types.is_decimal(arrow_type) and wide_types[path] != "json"
         return WIDE_DECIMALS[arrow_type.scale] if is_decimal else wide_types[path]
@@ -181,7 +188,7 @@ def _of_arrow(arrow_type: Any, path: ValuePath, wide_types: Mapping[ValuePath, s
 
 
 @nodes.cached_in_nodes(lambda node: ())
-def _of_json_files(table: Node) -> Shape:
+def _shape_of_json_files(table: Node) -> Shape:
     """Returns the shape of the sampled rows of a JSON table. Input errors are left for the job to report."""
     from mrcore.formats.csv.csv_schema import FILES_MAX
     from mrcore.formats.discovery.inputs import sampled
@@ -211,7 +218,7 @@ def _of_json_files(table: Node) -> Shape:
         else:
             for source in sorted(sampled(inputs, from_start=True), key=lambda source: source.path)[:FILES_MAX]:
                 add_rows(first_lines(source)[0])
-    return _of_values(rows)
+    return _shape_of_values(rows)
 
 
 def _examples_of(values: Sequence[Any], depth: int = 0) -> list[Any]:
@@ -239,15 +246,15 @@ def _fields_of(values: Sequence[Any]) -> dict[str, list[Any]]:
     return fields
 
 
-def _of_values(values: Sequence[Any], depth: int = 0) -> Shape:
+def _shape_of_values(values: Sequence[Any], depth: int = 0) -> Shape:
     """Returns the common shape of Python objects. Scalars mixed in with lists or dicts are ignored as bad data."""
     classes = [cls for cls in dict.fromkeys(map(type, values)) if cls is not type(None)]
     if (list in classes or tuple in classes) and depth < DEPTH_MAX and (not depth or dict not in classes):
         lists = [value for value in values if type(value) in (list, tuple)]
-        return [_of_values(list(itertools.chain.from_iterable(lists)), depth + 1)]
+        return [_shape_of_values(list(itertools.chain.from_iterable(lists)), depth + 1)]
     if dict in classes and depth < DEPTH_MAX:
-        return {key: _of_values(field_values, depth + 1) for key, field_values in _fields_of(values).items()}
+        return {key: _shape_of_values(field_values, depth + 1) for key, field_values in _fields_of(values).items()}
     largest = 1 << 53 if float in classes else INT_MAX  # the column type cannot represent every larger int
     if int in classes and any(type(value) is int and not -largest - 1 <= value <= largest for value in values):
         return "json"
-    return _common([_TYPES.get(cls, "json") for cls in classes] or ["json"])
+    return _common_shape([_TYPES.get(cls, "json") for cls in classes] or ["json"])

@@ -82,7 +82,7 @@ class Node(Digested, frozen=True, eq=False, kw_only=True, dict=True):
         """The nodes whose elements this one reads."""
         return ()
 
-    def reading(self, inputs: tuple[Node, ...]) -> Node:
+    def with_inputs(self, inputs: tuple[Node, ...]) -> Node:
         """Returns this node with its inputs replaced."""
         return self
 
@@ -92,7 +92,7 @@ class Node(Digested, frozen=True, eq=False, kw_only=True, dict=True):
             return super().__reduce__()
         nodes = walk(self)
         index_by_digest = {node.digest: index for index, node in enumerate(nodes)}
-        detached_nodes = [super(Node, node.reading((Node(),) * len(node.inputs))).__reduce__() for node in nodes]
+        detached_nodes = [super(Node, node.with_inputs((Node(),) * len(node.inputs))).__reduce__() for node in nodes]
         return _connected, (
             detached_nodes,
             [[index_by_digest[source.digest] for source in node.inputs] for node in nodes],
@@ -108,7 +108,7 @@ def _connected(detached_nodes: list[Any], inputs: list[list[int]]) -> Node:
     """
     nodes = list[Node]()
     for (constructor, arguments), input_indexes in zip(detached_nodes, inputs, strict=True):
-        nodes.append(constructor(*arguments).reading(tuple([nodes[index] for index in input_indexes])))
+        nodes.append(constructor(*arguments).with_inputs(tuple([nodes[index] for index in input_indexes])))
     return nodes[-1]
 
 
@@ -210,7 +210,7 @@ class Step(Node, frozen=True, eq=False):
         """The one input."""
         return (self.input,)
 
-    def reading(self, inputs: tuple[Node, ...]) -> Node:
+    def with_inputs(self, inputs: tuple[Node, ...]) -> Node:
         """Returns this node with its input replaced."""
         (new_input,) = inputs
         return self if new_input is self.input else msgspec.structs.replace(self, input=new_input)
@@ -371,7 +371,8 @@ class Group(Step, frozen=True, eq=False):
         reduce: ``reduce(key, values, ctx)`` yields the output elements.
         partitioner: ``partitioner(key, partitions)`` returns the partition of a key; by default keys are hashed.
         partitions: the number of partitions; None: the engine chooses.
-        early: map tasks pre-aggregate, so that less is shuffled; see :func:`mrcore.plan.rewrite.rules.lift`.
+        early: map tasks pre-aggregate, so that less is shuffled; see
+            :func:`mrcore.plan.rewrite.rules.enable_combiners`.
         order: the order of the keys in a secondary sort.
     """
 
@@ -477,7 +478,7 @@ class Branches(Node, frozen=True, eq=False):
         """The branches."""
         return self.branches
 
-    def reading(self, inputs: tuple[Node, ...]) -> Node:
+    def with_inputs(self, inputs: tuple[Node, ...]) -> Node:
         """Returns this node with its branches replaced."""
         return self if all(map(operator.is_, inputs, self.branches)) else type(self)(inputs)
 
@@ -492,7 +493,7 @@ class CoGroup(Branches, frozen=True, eq=False):
 
     how: str = ""
 
-    def reading(self, inputs: tuple[Node, ...]) -> Node:
+    def with_inputs(self, inputs: tuple[Node, ...]) -> Node:
         """Returns this node with its branches replaced."""
         return self if all(map(operator.is_, inputs, self.branches)) else CoGroup(inputs, self.how)
 
@@ -545,7 +546,7 @@ class Join(Node, frozen=True, eq=False):
         """Both sides."""
         return (self.left, self.right)
 
-    def reading(self, inputs: tuple[Node, ...]) -> Node:
+    def with_inputs(self, inputs: tuple[Node, ...]) -> Node:
         """Returns this node with its left and right inputs replaced."""
         left, right = inputs
         if left is self.left and right is self.right:
@@ -570,7 +571,7 @@ class Over(Node, frozen=True, eq=False):
         """The branches."""
         return self.branches
 
-    def reading(self, inputs: tuple[Node, ...]) -> Node:
+    def with_inputs(self, inputs: tuple[Node, ...]) -> Node:
         """Returns this node with its branches replaced."""
         return self if all(map(operator.is_, inputs, self.branches)) else msgspec.structs.replace(self, branches=inputs)
 
@@ -600,7 +601,7 @@ class Keyed(Node, frozen=True, eq=False):
         """The branches."""
         return self.branches
 
-    def reading(self, inputs: tuple[Node, ...]) -> Node:
+    def with_inputs(self, inputs: tuple[Node, ...]) -> Node:
         """Returns this node with its branches replaced."""
         return self if all(map(operator.is_, inputs, self.branches)) else msgspec.structs.replace(self, branches=inputs)
 
@@ -882,7 +883,7 @@ def walk(plan: Node) -> list[Node]:
 def on_top_of(node: Node, steps: Sequence[Node]) -> Node:
     """Returns ``steps`` applied to ``node``. The steps are listed last step first."""
     for step in reversed(steps):
-        node = step.reading((node,))
+        node = step.with_inputs((node,))
     return node
 
 
@@ -890,7 +891,7 @@ def rebuild(plan: Node, change: Callable[[Node], Node]) -> Node:
     """Returns the plan with ``change`` applied to each node, inputs first. Equal nodes become one object."""
     rebuilt_nodes: dict[bytes, Node] = {}
     for node in walk(plan):
-        old = node.reading(tuple([rebuilt_nodes[source.digest] for source in node.inputs]))
+        old = node.with_inputs(tuple([rebuilt_nodes[source.digest] for source in node.inputs]))
         new = change(old)
         # Prefer the old node, whose properties are cached.
         rebuilt_nodes[node.digest] = old if new.digest == old.digest else new

@@ -164,7 +164,7 @@ def check_number(name: str, number: object, minimum: int, maximum: int) -> None:
         raise UsageError(f"{name} out of range: {number}: write {minimum} to {maximum}")
 
 
-def most_workers(options: Options, memory: int) -> int:
+def max_concurrent_tasks(options: Options, memory: int) -> int:
     """Returns how many tasks may run at once, given the CPUs and memory that each task reserves.
 
     On a cluster no limit is imposed here, because each worker's own resources determine it.

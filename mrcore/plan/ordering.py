@@ -96,13 +96,13 @@ def _required_of_each_input(node: Node, output_order: Required) -> Required:
         case nodes.CoGroup():
             return Required.ARRIVAL
         case nodes.GroupBy():
-            return Required.ARRIVAL if shows_arrival_order(node) else Required.NOTHING
+            return Required.ARRIVAL if depends_on_arrival_order(node) else Required.NOTHING
         case nodes.Best() if not output_order and _has_only_keys(node, node.by):  # as in unique(keys).size()
             return Required.NOTHING
         case nodes.Order():
-            return Required.ARRIVAL if output_order and shows_arrival_order(node) else Required.NOTHING
+            return Required.ARRIVAL if output_order and depends_on_arrival_order(node) else Required.NOTHING
         case _ if isinstance(node, (*SHUFFLES, nodes.Best)):
-            return Required.ARRIVAL if shows_arrival_order(node) else Required.REPEATABLE
+            return Required.ARRIVAL if depends_on_arrival_order(node) else Required.REPEATABLE
     return max(output_order, Required.REPEATABLE)
 
 
@@ -126,7 +126,7 @@ def _required_of_sides(join: nodes.Join, output_order: Required) -> tuple[Requir
     return left_order, Required.NOTHING if ignores_right_order else right_order
 
 
-def shows_arrival_order(node: Node) -> bool:
+def depends_on_arrival_order(node: Node) -> bool:
     """Whether the elements that come out of a shuffle depend on the order in which its input arrives."""
     if isinstance(node, nodes.GroupBy):
         return any(aggregate.definition.is_order_sensitive for aggregate in node.aggregates)

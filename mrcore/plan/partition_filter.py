@@ -13,7 +13,7 @@ from mrcore.engine.expr.expressions import Expression, columns_in
 from mrcore.engine.expr.predicates import conjuncts
 from mrcore.errors import InputError, UsageError, suppress_unless_outage
 from mrcore.formats.discovery.inputs import find_inputs
-from mrcore.formats.discovery.paths import like
+from mrcore.formats.discovery.paths import with_options_of
 from mrcore.formats.row_form import Column, JsonLines
 from mrcore.plan.folder_columns import find_folder_columns, wanted_folders
 from mrcore.plan.nodes import Table
@@ -75,7 +75,7 @@ def filtered_table(
         partitions: the result of :func:`partition_table`.
     """
     if conditions:
-        filtered_paths = like(paths, paths)
+        filtered_paths = with_options_of(paths, paths)
         filtered_paths.partition_filter = PartitionFilter(partitions.columns, tuple(conditions))
         table = infer(filtered_paths)
         partition_types = {column.name: column.type for column in table.columns if column.in_path}

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from mrcore.plan.schemas import Schema
 
-_SAME = (  # nodes that do not modify elements
+_PASS_THROUGH = (  # nodes that do not modify elements
     nodes.Verify,
     nodes.Checkpoint,
     nodes.Cache,
@@ -40,7 +40,7 @@ _SAME = (  # nodes that do not modify elements
 )
 _KEEPS_TYPE = nodes.Distinct | nodes.SortLines
 _TIMED = nodes.Clocked | nodes.InWindows | nodes.InSessions
-_OF_ROWS = (  # nodes that read rows and output rows
+_ROW_TRANSFORMS = (  # nodes that read rows and output rows
     nodes.RowIndex
     | nodes.Select
     | nodes.Explode
@@ -55,26 +55,26 @@ _OF_ROWS = (  # nodes that read rows and output rows
 NATIVE_ENCODINGS = ("utf-8", "ascii")  # such text can be sorted and written as bytes, without decoding
 
 
-def maker_of(node: Node) -> Node:
+def producer_of(node: Node) -> Node:
     """Returns the node that produced the elements, skipping filters, checkpoints and other pass-through nodes."""
-    return _maker_below(node) if _leaves_alone(node) else node
+    return _producer_below(node) if _is_pass_through(node) else node
 
 
-def _leaves_alone(node: Node) -> bool:
+def _is_pass_through(node: Node) -> bool:
     """Whether a node outputs its input elements unmodified, though it may drop or reorder them."""
-    return isinstance(node, _SAME) or (isinstance(node, nodes.Apply) and node.kind == "filter")
+    return isinstance(node, _PASS_THROUGH) or (isinstance(node, nodes.Apply) and node.kind == "filter")
 
 
-@nodes.cached_in_nodes(lambda node: [source for source in node.inputs if _leaves_alone(source)])
-def _maker_below(node: Node) -> Node:
-    return maker_of(node.inputs[0])
+@nodes.cached_in_nodes(lambda node: [source for source in node.inputs if _is_pass_through(source)])
+def _producer_below(node: Node) -> Node:
+    return producer_of(node.inputs[0])
 
 
 def element_type(node: Node) -> str | None:
     """Returns ``bytes``, ``str`` or ``pairs``, or None where only the user's functions determine the type."""
-    producer = maker_of(node)
+    producer = producer_of(node)
     while isinstance(producer, _KEEPS_TYPE) or (isinstance(producer, nodes.Tokens) and not producer.document):
-        producer = maker_of(producer.input)
+        producer = producer_of(producer.input)
     if isinstance(producer, nodes.Cached):
         return producer.type
     if isinstance(producer, nodes.Scan):
@@ -92,7 +92,7 @@ def element_type(node: Node) -> str | None:
     return "pairs" if isinstance(producer, nodes.Group) and producer.reduce is None else None
 
 
-def was_text(plan: Node) -> bool:
+def is_materialized_text(plan: Node) -> bool:
     """Whether the plan is a checkpointed or cached text scan, whose file boundaries are no longer known."""
     source = plan
     while isinstance(source, nodes.Checkpoint | nodes.Cache):
@@ -102,9 +102,9 @@ def was_text(plan: Node) -> bool:
 
 def has_numbers(node: Node) -> bool:
     """Whether the elements are pairs of a key and its count or other aggregate result."""
-    producer = maker_of(node)
+    producer = producer_of(node)
     while isinstance(producer, nodes.Repartition):
-        producer = maker_of(producer.input)
+        producer = producer_of(producer.input)
     if isinstance(producer, nodes.Group):
         return (
             producer.reduce is None
@@ -133,22 +133,22 @@ def fields_of(node: Node) -> tuple[Column, ...] | None:
     return None if schema is None else schema.columns + schema.inner
 
 
-def _rows_read(node: Node) -> Sequence[Node]:
+def _schema_inputs(node: Node) -> Sequence[Node]:
     """Returns the inputs whose schemas are needed to derive the node's schema."""
     makes_rows = isinstance(node, nodes.Apply) and hasattr(node.code, "columns")  # as a RowMaker does
-    outputs_rows = makes_rows or isinstance(node, _OF_ROWS | nodes.RowBatches | nodes.Mixture)
-    return node.inputs if outputs_rows or _leaves_alone(node) else ()
+    outputs_rows = makes_rows or isinstance(node, _ROW_TRANSFORMS | nodes.RowBatches | nodes.Mixture)
+    return node.inputs if outputs_rows or _is_pass_through(node) else ()
 
 
-@nodes.cached_in_nodes(_rows_read)
+@nodes.cached_in_nodes(_schema_inputs)
 def schema_of(node: Node) -> Schema | None:
     """Returns a node's columns and nested fields with their logical types and lineage, or None if they are unknown.
 
     The cost does not grow with the number of columns that a step passes through.
     """
-    if _leaves_alone(node) and not (isinstance(node, nodes.Curate) and node.step.new_columns):
+    if _is_pass_through(node) and not (isinstance(node, nodes.Curate) and node.step.new_columns):
         return schema_of(node.inputs[0])
-    inputs = _rows_read(node)
+    inputs = _schema_inputs(node)
     if not inputs and not isinstance(node, nodes.Table):
         return None
     from mrcore.plan.schema_inference import infer_schema  # imported lazily, because text jobs do not need it
@@ -165,17 +165,17 @@ def has_all_columns(node: Node) -> bool:
         return True
     if isinstance(node, nodes.Apply) and getattr(node.code, "is_implied", False):  # see mrcore.plan.text_rows
         return can_materialize(columns_of(node) or ())
-    return (_leaves_alone(node) or isinstance(node, _OF_ROWS)) and all(map(has_all_columns, node.inputs))
+    return (_is_pass_through(node) or isinstance(node, _ROW_TRANSFORMS)) and all(map(has_all_columns, node.inputs))
 
 
 def partitioned_by(node: Node) -> str | None:
     """Returns ``key`` or ``element`` if the output is hash-partitioned by it and unique in it, otherwise None."""
-    while isinstance(node, _SAME):
+    while isinstance(node, _PASS_THROUGH):
         if isinstance(node, nodes.Order | nodes.Best | nodes.Limit | nodes.SortBy):
             return None
         node = node.input
     producer = node
-    while _leaves_alone(producer) and not isinstance(producer, nodes.SortBy):
+    while _is_pass_through(producer) and not isinstance(producer, nodes.SortBy):
         producer = producer.inputs[0]
     if isinstance(producer, nodes.Distinct):
         return "element"
@@ -191,7 +191,7 @@ def is_native(node: Node) -> bool:
         return node.encoding is None or codecs.lookup(node.encoding).name in NATIVE_ENCODINGS
     source = node.inputs[0] if node.inputs else node
     if isinstance(node, nodes.GroupBy) and not isinstance(source, nodes.Table):
-        return groups_left_rows(node)
+        return can_group_materialized_rows(node)
     if isinstance(node, nodes.GroupBy) and (
         wide_names := {column.name for column in node.columns if column.type in WIDE_TYPES}
     ):
@@ -201,12 +201,12 @@ def is_native(node: Node) -> bool:
         return isinstance(source, nodes.Scan) and isinstance(source.paths, Operands)
     if isinstance(node, nodes.Write) and isinstance(source, nodes.Distinct):
         return _writes_distinct_keys(node, source)
-    if not isinstance(source, _TAKES.get(type(node), ())):
+    if not isinstance(source, _NATIVE_INPUTS.get(type(node), ())):
         return False
     if isinstance(node, nodes.Group) and not isinstance(node.aggregate, nodes.Counting | nodes.Postings):
         return False
     if (isinstance(node, nodes.Sort) and not has_numbers(source)) or (
-        isinstance(node, nodes.Write) and node.format not in _WRITES.get(type(source), ("tsv",))
+        isinstance(node, nodes.Write) and node.format not in _NATIVE_OUTPUT_FORMATS.get(type(source), ("tsv",))
     ):
         return False
     return is_native(source)
@@ -226,14 +226,14 @@ def _writes_distinct_keys(write: nodes.Write, distinct: nodes.Distinct) -> bool:
     return scan.encoding is None and is_native(distinct)
 
 
-def groups_left_rows(node: nodes.GroupBy) -> bool:
+def can_group_materialized_rows(node: nodes.GroupBy) -> bool:
     """Whether native code can aggregate the output of user functions: the columns used are known and storable."""
     used_names = columns_used(node.by, node.aggregates)
     used_columns = [column for column in node.columns if column.name in used_names]
     return bool(node.columns) and len(used_columns) == len(used_names) and can_materialize(used_columns)
 
 
-def before_steps(node: Node) -> Node | None:
+def below_native_steps(node: Node) -> Node | None:
     """Returns the input of a chain of projections, filters and explodes, or None if any of them is not native."""
     while isinstance(node, nodes.Select | nodes.Where | nodes.Explode):
         step_expressions = [node.condition] if isinstance(node, nodes.Where) else []
@@ -250,8 +250,8 @@ def can_materialize(columns: Iterable[Column]) -> bool:
 
 
 ROW_FORMATS = (*FORMATS, "tabs")
-_WRITES: dict[type[Node], tuple[str, ...]] = {nodes.GroupBy: ROW_FORMATS, nodes.SortLines: ("text",)}
-_TAKES: dict[type[Node], tuple[type[Node], ...]] = {  # the input nodes that each native node accepts
+_NATIVE_OUTPUT_FORMATS: dict[type[Node], tuple[str, ...]] = {nodes.GroupBy: ROW_FORMATS, nodes.SortLines: ("text",)}
+_NATIVE_INPUTS: dict[type[Node], tuple[type[Node], ...]] = {  # the input nodes that each native node accepts
     nodes.Tokens: (nodes.Scan,),
     nodes.Group: (nodes.Scan, nodes.Tokens),
     nodes.GroupBy: (nodes.Table,),
@@ -271,11 +271,11 @@ def part_types(node: Node) -> tuple[str | None, ...] | None:
     A type, or the whole result, is None if a user function determines it.
     """
     kind = element_type(node)
-    producer = maker_of(node)
+    producer = producer_of(node)
     if kind != "pairs":
         return None if kind is None else ("string",)
     while isinstance(producer, nodes.Sort | nodes.Repartition):
-        producer = maker_of(producer.input)
+        producer = producer_of(producer.input)
     if not isinstance(producer, nodes.Group):
         return None, None
     if isinstance(producer.aggregate, nodes.Counting):

@@ -17,7 +17,7 @@ from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.kept_columns import KeptColumn, kept_names, marked_batch
 from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.row_form import Columnar, file_format
-from mrcore.plan.json_keys import without_others
+from mrcore.plan.json_keys import without_extra_keys
 from mrcore.plan.narrow_floats import float_width
 from mrcore.plan.nested_types import arrow_type_of
 from mrcore.plan.nodes import RowBatches, Table
@@ -45,14 +45,14 @@ def map_row_batches(
     import_pyarrow()
     stored_schema = _stored_schema(rows, input_schema.columns)
     if declared_schema is None:
-        output_columns, input_names = _tried(
+        output_columns, input_names = _infer_by_trial_call(
             rows,
             function,
             input_schema,
             arrow_types.schema_of(input_schema.columns) if stored_schema is None else stored_schema,
         )
     else:
-        output_columns = record_batches.columns_stated(declared_schema)
+        output_columns = record_batches.declared_columns(declared_schema)
         input_names = {
             column.name: column.name
             for column in output_columns
@@ -68,13 +68,13 @@ def map_row_batches(
             ]
         )
     unchanged_columns = [
-        _kept(name, field)
+        _unchanged_column(name, field)
         for name, field in fields.items()
         if field.column.type == "json" or field.logical != PLAIN or float_width(field.lineage)
     ]
     # Directly after a scan, the UDF step itself reports extra JSON keys.
     if rows.is_bounded and not isinstance(rows, Table):
-        rows = without_others(rows, input_schema.columns)
+        rows = without_extra_keys(rows, input_schema.columns)
     inner = input_schema.renamed_inner_fields({input_name: name for name, input_name in input_names.items()})
     output_names = {column.name for column in output_columns}
     code = BatchFunction(
@@ -83,7 +83,7 @@ def map_row_batches(
     return RowBatches(rows, code, tuple([field.column for field in inner if field.name not in output_names]))
 
 
-def _tried(
+def _infer_by_trial_call(
     rows: Node, function: Callable[..., Any], input_schema: Schema, arrow_schema: Any
 ) -> tuple[tuple[Column, ...], dict[str, str]]:
     """Calls the user function on an empty batch to infer its output.
@@ -125,7 +125,7 @@ def _renamed(column: Column, name: str) -> Column:
     return replace(column, name=name, path=(), arrow=arrow_name)
 
 
-def _kept(name: str, field: Field) -> KeptColumn:
+def _unchanged_column(name: str, field: Field) -> KeptColumn:
     """Describes an input field that the user function returns unchanged as column ``name``."""
     if field.column.type != "json":
         return KeptColumn(name, field.column)

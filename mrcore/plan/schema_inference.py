@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from mrcore.engine.column_names import BOUNDS, EVENT_TIME, HIDDEN, TIMES
 from mrcore.engine.expr.expressions import ON_CELLS, Call, Col, Lit
 from mrcore.engine.operators import row_spec
-from mrcore.engine.operators.row_spec import Grouping, columns_after, columns_made
+from mrcore.engine.operators.row_spec import Grouping, columns_after, projected_columns
 from mrcore.formats.row_form import Column
 from mrcore.kernels.values.cell_types import logical_type
 from mrcore.plan import nodes
@@ -137,7 +137,9 @@ def _of_batch_function(node: nodes.RowBatches, input_schema: Schema) -> Schema:
                 old.lineage if new.column.type == "json" else Lineage(Origin(with_width_of(old.lineage, new.column)))
             )
             fields[unchanged.name] = Field(new.column, old.logical, lineage)
-    return Schema(fields.values(), [_part(column, fields[column.path[0]], column.path[1:]) for column in node.inner])
+    return Schema(
+        fields.values(), [_nested_field(column, fields[column.path[0]], column.path[1:]) for column in node.inner]
+    )
 
 
 def _of_row_maker(node: nodes.Apply, input_schema: Schema) -> Schema | None:
@@ -186,7 +188,7 @@ def _field_of_items(items: nodes.Items, column: Column, position: int) -> Field:
 def _selected_fields(input_schema: Schema, projection: Sequence[tuple[str, Expression]]) -> list[Field]:
     """Returns the output fields of a projection, given its ``(name, expression)`` pairs."""
     fields = []
-    for column, (_, expression) in zip(columns_made(input_schema, projection), projection, strict=True):
+    for column, (_, expression) in zip(projected_columns(input_schema, projection), projection, strict=True):
         if isinstance(expression, Col):  # fast path: the common case in projections that rules insert
             input_field = input_schema.field(expression.name)
             fields.append(Field(column, input_field.logical, input_field.lineage))
@@ -247,13 +249,13 @@ def _aggregated_field(input_schema: Schema, aggregate: RowAggregate, column: Col
 def _of_explode(node: nodes.Explode, input_schema: Schema) -> Schema:
     """Returns the output schema of ``explode()``."""
     exploded = input_schema.with_fields(
-        [_part(column, input_schema.field(column.name), [ELEMENTS]) for column in node.step.columns]
+        [_nested_field(column, input_schema.field(column.name), [ELEMENTS]) for column in node.step.columns]
     )
-    inner = [_part(column, exploded.field(column.path[0]), column.path[1:]) for column in node.inner]
+    inner = [_nested_field(column, exploded.field(column.path[0]), column.path[1:]) for column in node.inner]
     return Schema(exploded.fields, (*exploded.inner_fields, *inner))
 
 
-def _part(column: Column, outer: Field, path: Sequence[str | None]) -> Field:
+def _nested_field(column: Column, outer: Field, path: Sequence[str | None]) -> Field:
     """Returns the field for ``column``, which holds the values at ``path`` inside ``outer``."""
     return Field(column, *part_of(outer.logical, outer.lineage, column.type, path))
 
@@ -284,7 +286,7 @@ def _of_union(branches: Sequence[Schema]) -> Schema | None:
     if any(branch_types != types[0] for branch_types in types):
         return None
     fields = [
-        _merged(same_name[0].column, same_name)
+        _merged_field(same_name[0].column, same_name)
         for same_name in zip(*[branch.fields for branch in branches], strict=True)
     ]
     inner_by_name: dict[str, list[Field]] = {}
@@ -296,25 +298,25 @@ def _of_union(branches: Sequence[Schema]) -> Schema | None:
         column = same_name[0].column
         if any(field.column.type != column.type for field in same_name):
             column = Column(column.name, "json", path=column.path)
-        inner.append(_merged(column, same_name))
+        inner.append(_merged_field(column, same_name))
     return _with_visible_inner_fields(fields, inner)
 
 
 def _of_join(node: nodes.Join, left: Schema, right: Schema) -> Schema:
     """Returns the left columns and then the right ones under their new names. Semi and anti joins add none."""
-    from mrcore.plan.joins import joined_columns, renamed
+    from mrcore.plan.joins import joined_columns, right_output_names
 
     columns = joined_columns(node, left.columns, right.columns)
     sources = {field.name: [field] for field in left.fields}  # by output column: the input fields that fill it
     inner = list(left.inner_fields)
     if node.how not in ("semi", "anti"):
-        new_names = {old: new for new, old in renamed(node, sources, [field.name for field in right.fields])}
+        new_names = {old: new for new, old in right_output_names(node, sources, [field.name for field in right.fields])}
         sources |= {new_names[field.name]: [field] for field in right.fields if field.name in new_names}
         inner += right.renamed_inner_fields(new_names)
     if node.how in ("right", "outer"):  # an unmatched right row puts its key into the left key columns
         for left_key, right_key in zip(node.left_on, node.right_on, strict=True):
             sources[left_key].append(right.field(right_key))
-    return _with_visible_inner_fields([_merged(column, sources[column.name]) for column in columns], inner)
+    return _with_visible_inner_fields([_merged_field(column, sources[column.name]) for column in columns], inner)
 
 
 def _of_keyed(step: AnyKeyedStep, inputs: Sequence[Schema]) -> Schema:
@@ -332,7 +334,7 @@ def _of_keyed(step: AnyKeyedStep, inputs: Sequence[Schema]) -> Schema:
     return Schema(fields.values())
 
 
-def _merged(column: Column, fields: Sequence[Field]) -> Field:
+def _merged_field(column: Column, fields: Sequence[Field]) -> Field:
     """Returns the field for a column that receives the values of all ``fields``, as in a union."""
     if len(fields) == 1:
         return Field(column, fields[0].logical, fields[0].lineage)

@@ -26,7 +26,7 @@ EQUAL_MIN = 0.001  # a wide range may hold few values, as with dates written as 
 _WHOLE = (0.0, 1.0)
 
 
-class _Share(NamedTuple):
+class _Selectivity(NamedTuple):
     """The estimated fraction of rows that satisfy a condition.
 
     Attributes:
@@ -46,58 +46,58 @@ class _Share(NamedTuple):
 def selectivity(condition: Expression, bounds_of: Callable[[str], Bounds | None] = lambda name: None) -> float:
     """Returns the estimated fraction of rows that satisfy a typed condition, given the bounds of columns by name."""
 
-    def of_leaf(leaf: Col | Lit) -> _Share:
-        return _Share(UNKNOWN if isinstance(leaf, Col) else float(bool(leaf.value)), {})
+    def of_leaf(leaf: Col | Lit) -> _Selectivity:
+        return _Selectivity(UNKNOWN if isinstance(leaf, Col) else float(bool(leaf.value)), {})
 
-    def of_call(call: Call, arguments: list[_Share]) -> _Share:
+    def of_call(call: Call, arguments: list[_Selectivity]) -> _Selectivity:
         if call.operation == "and":
             return _both(*arguments)
         if call.operation == "not":
             return _opposite(arguments[0])
         if call.operation == "or":
             first, second = [argument.fraction for argument in arguments]
-            return _Share(first + second - first * second, {})
+            return _Selectivity(first + second - first * second, {})
         if call.operation == "less":
             return _less(call.arguments, bounds_of)
         if call.operation == IS_IN:
-            return _Share(1 - (1 - _equal(call.arguments, bounds_of)) ** len(entries_of(call.arguments[1])), {})
+            return _Selectivity(1 - (1 - _equal(call.arguments, bounds_of)) ** len(entries_of(call.arguments[1])), {})
         if call.operation == "equal":
-            return _Share(_equal(call.arguments, bounds_of), {})
-        return _Share(UNKNOWN if call.operation == "choose" else EQUAL, {})
+            return _Selectivity(_equal(call.arguments, bounds_of), {})
+        return _Selectivity(UNKNOWN if call.operation == "choose" else EQUAL, {})
 
     return fold(condition, of_leaf, of_call).fraction
 
 
-def _both(first: _Share, second: _Share) -> _Share:
+def _both(first: _Selectivity, second: _Selectivity) -> _Selectivity:
     """Returns the selectivity of ``first AND second``."""
     intervals = dict(first.intervals)
     for name, (start, stop) in second.intervals.items():
         other_start, other_stop = intervals.get(name, _WHOLE)
         intervals[name] = max(start, other_start), min(stop, other_stop)
-    return _Share(first.rest * second.rest, intervals)
+    return _Selectivity(first.rest * second.rest, intervals)
 
 
-def _opposite(share: _Share) -> _Share:
+def _opposite(share: _Selectivity) -> _Selectivity:
     """Returns the selectivity of the negated condition."""
     if share.rest == 1 and len(share.intervals) == 1:
         ((name, (start, stop)),) = share.intervals.items()
         if start == 0 or stop == 1:
-            return _Share(1.0, {name: (stop, 1.0) if start == 0 else (0.0, start)})
-    return _Share(1 - share.fraction, {})
+            return _Selectivity(1.0, {name: (stop, 1.0) if start == 0 else (0.0, start)})
+    return _Selectivity(1 - share.fraction, {})
 
 
-def _less(operands: Sequence[Expression], bounds_of: Callable[[str], Bounds | None]) -> _Share:
+def _less(operands: Sequence[Expression], bounds_of: Callable[[str], Bounds | None]) -> _Selectivity:
     """Returns the selectivity of a ``<`` comparison."""
     is_upper_limit = isinstance(operands[0], Col)
     column, limit = operands if is_upper_limit else operands[::-1]
     if not isinstance(column, Col) or not isinstance(limit, Lit) or type(limit.value) is not int:
-        return _Share(LESS, {})
+        return _Selectivity(LESS, {})
     if (bounds := bounds_of(column.name)) is None:
-        return _Share(LESS, {})
+        return _Selectivity(LESS, {})
     minimum, maximum = bounds
     values_below = limit.value - minimum + (not is_upper_limit)
     position = min(1.0, max(0.0, values_below / (maximum - minimum + 1)))
-    return _Share(1.0, {column.name: (0.0, position) if is_upper_limit else (position, 1.0)})
+    return _Selectivity(1.0, {column.name: (0.0, position) if is_upper_limit else (position, 1.0)})
 
 
 def _equal(operands: Sequence[Expression], bounds_of: Callable[[str], Bounds | None]) -> float:

@@ -30,7 +30,7 @@ Bounds = tuple[int, int]
 
 SAMPLE = 3  # files sampled, and row groups per file: the first and last (the extremes of sorted data) and one between
 VALUE_BYTES = 8  # the assumed size of a value in a text format, including its separator
-_COUNTED = ("int", "date", "timestamp", *DECIMALS)
+_INT64_TYPES = ("int", "date", "timestamp", *DECIMALS)
 _MICROSECONDS = {"ms": 1000, "us": 1, "ns": 0.001}
 
 
@@ -50,7 +50,7 @@ class TableStatistics:
         """Returns the approximate range of an int, decimal or time column, or None if it is unknown."""
         if column.name not in self._bounds:
             try:
-                self._bounds[column.name] = self._find_bounds(column) if column.type in _COUNTED else None
+                self._bounds[column.name] = self._find_bounds(column) if column.type in _INT64_TYPES else None
             except StoreUnavailableError:
                 raise
             except InputError:  # the job reports the corruption if it reads that part
@@ -61,13 +61,13 @@ class TableStatistics:
         """Returns a column's minimum and maximum over the sampled row groups, or None if they are not recorded."""
         extremes: list[int] = []
         for footer in self._footers:
-            from mrcore.formats.parquet.parquet_statistics import counts_of
+            from mrcore.formats.parquet.parquet_statistics import integer_bounds
 
             leaf = footer.schema.columns.get(column.name)
             if leaf is None or leaf.type is None or leaf.type.kind != column.type:
                 return None
             for group in _sample_of(footer.row_groups):
-                counts = counts_of(footer.statistics(group, leaf), leaf) or ()
+                counts = integer_bounds(footer.statistics(group, leaf), leaf) or ()
                 extremes += [int(count * _MICROSECONDS.get(leaf.unit, 1)) for count in counts]
         return (min(extremes), max(extremes)) if extremes else None
 

@@ -11,11 +11,11 @@ from mrcore.errors import InputError, StoreUnavailableError, UsageError, shown, 
 from mrcore.formats.discovery.content import check_rows_are_text
 from mrcore.formats.discovery.growing import without_incomplete_lines
 from mrcore.formats.discovery.inputs import EXPANSION, find_inputs, sampled
-from mrcore.formats.discovery.paths import like, options_of
+from mrcore.formats.discovery.paths import with_options_of, options_of
 from mrcore.formats.row_form import Column, ColumnarForm, JsonLines, Parquet, StoredType, file_format, open_columnar
 from mrcore.plan.nodes import Table
 from mrcore.storage.inputs.mapped import STDIN, open_input
-from mrcore.storage.inputs.remote_files import host_and_place
+from mrcore.storage.inputs.remote_files import split_host_path
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -56,14 +56,14 @@ def csv_table(
     from mrcore.formats.schemas.time_formats import split_types
 
     types, formats = split_types(types)
-    declared_columns = _without_paths(schema_columns := _stated(schema, types))
+    declared_columns = _without_paths(schema_columns := _declared_columns(schema, types))
     paths = paths if declared_columns else _rereadable(paths, raw=raw)
     infers_all = options_of(paths).infers_all
     unites_columns = options_of(paths).unites_columns
     if declared_columns and options.header is False:
         options = options._replace(header=tuple([column.name for column in declared_columns]))
     try:
-        inputs = _find(paths, raw=raw, may_grow=may_grow) if options.detect or not declared_columns else []
+        inputs = _find_text_inputs(paths, raw=raw, may_grow=may_grow) if options.detect or not declared_columns else []
     except StoreUnavailableError:
         raise
     except InputError:
@@ -78,7 +78,7 @@ def csv_table(
     form = find_dialect(inputs, form, options, declared_types, may_grow=may_grow)
     if options.header is False and form.names is None:  # all files are empty
         form = msgspec.structs.replace(form, names=())
-    partition_columns = _folders(paths, inputs, types, declared_columns)
+    partition_columns = _partition_columns(paths, inputs, types, declared_columns)
     file_types = {name: kind for name, kind in types.items() if name not in partition_columns}
     file_columns = declared_columns or find_columns(
         inputs, form, file_types, may_grow=may_grow, infers_all=infers_all, unites=unites_columns
@@ -95,8 +95,8 @@ def csv_table(
     if unites_columns:
         file_columns = tuple([msgspec.structs.replace(column, optional=True) for column in file_columns])
     elif not declared_columns and not infers_all and len(sampled(inputs)) < len(inputs):
-        _have_checked(paths, [[column.name for column in file_columns]])
-    columns = _beside_folders(partition_columns, file_columns)
+        _require_sampled_schemas(paths, [[column.name for column in file_columns]])
+    columns = _with_partition_columns(partition_columns, file_columns)
     if encoding and (binary_names := [column.name for column in columns if column.type == "binary"]):
         raise UsageError(
             f"cannot read binary column {binary_names[0]!r} from {encoding} text, because decoding changes the "
@@ -117,7 +117,7 @@ def _rereadable(paths: tuple[str | bytes, ...], *, raw: bool) -> tuple[str | byt
     return with_copied_pipes(options_of(paths), pipes)
 
 
-def _have_checked(paths: tuple[str | bytes, ...], schemas: Iterable[Iterable[str]]) -> None:
+def _require_sampled_schemas(paths: tuple[str | bytes, ...], schemas: Iterable[Iterable[str]]) -> None:
     """Records the sampled sets of column names, so that tasks check that every file matches one of them."""
     from mrcore.formats.schemas.schema_check import digest_of_names
 
@@ -149,14 +149,14 @@ def _with_formats(table: Table, formats: Mapping[str, str], declared_columns: Se
     return with_formats(table, formats, declared_columns)
 
 
-def _find(paths: tuple[str | bytes, ...], *, raw: bool, may_grow: bool) -> list[Input]:
+def _find_text_inputs(paths: tuple[str | bytes, ...], *, raw: bool, may_grow: bool) -> list[Input]:
     """Returns the files to sample. With ``may_grow``, they are not checked for later changes."""
     inputs = find_inputs(paths, raw=raw, look=True)
     check_rows_are_text(inputs)
     return [source._replace(state=None) for source in inputs] if may_grow else without_incomplete_lines(inputs)
 
 
-def _folders(
+def _partition_columns(
     paths: tuple[str | bytes, ...],
     inputs: Sequence[Input],
     types: Mapping[str, str],
@@ -174,7 +174,7 @@ def _folders(
     from mrcore.plan.folder_columns import find_folder_columns, may_have_folder_columns
 
     if options_of(paths).partition_filter is not None:  # infer types from all partitions, including pruned ones
-        paths = like(paths, paths)
+        paths = with_options_of(paths, paths)
         paths.partition_filter = None
         inputs = find_inputs(paths, raw=True)
     if not declared_columns:
@@ -186,7 +186,7 @@ def _folders(
     return {column.name: column for column in columns if column.name in declared_types}
 
 
-def _beside_folders(partition_columns: Mapping[str, Column], columns: Sequence[Column]) -> tuple[Column, ...]:
+def _with_partition_columns(partition_columns: Mapping[str, Column], columns: Sequence[Column]) -> tuple[Column, ...]:
     """Returns the columns stored in the files, followed by the partition columns.
 
     If both have a column, the partition column wins, unless it comes only from a glob pattern and has no declared type.
@@ -199,7 +199,7 @@ def _beside_folders(partition_columns: Mapping[str, Column], columns: Sequence[C
     return (*[column for column in columns if column.name not in appended_columns], *appended_columns.values())
 
 
-def _stated(
+def _declared_columns(
     schema: Given | None, types: Mapping[str, str], *, is_json: bool = False, is_wide: bool = False
 ) -> tuple[Column, ...]:
     """Returns the columns of the user's schema, or ``()`` if there is no schema."""
@@ -228,21 +228,23 @@ def json_table(
     nulls: Sequence[str] = (),
 ) -> Table:
     """Returns the scan node for JSON files; see :func:`mrcore.read_jsonl`."""
-    from mrcore.formats.json.json_schema import find_json_columns, names_documents, stated_json_columns
+    from mrcore.formats.json.json_schema import find_json_columns, may_have_json_documents, stated_json_columns
     from mrcore.formats.schemas.time_formats import split_types
 
     if duplicates not in DUPLICATES:
         raise UsageError(f"duplicates={duplicates!r}: write {' or '.join(DUPLICATES)}")
     keeps_last = duplicates == "last"
     types, formats = split_types(types)
-    if declared_columns := _stated(schema, types, is_json=True):
+    if declared_columns := _declared_columns(schema, types, is_json=True):
         json_schema = stated_json_columns(declared_columns)
-        form = JsonLines(True, keeps_last, tuple(nulls), not may_grow and names_documents(paths, raw=raw))
-        columns = _beside_folders(_folders(paths, [], types, json_schema.columns), json_schema.columns)
+        form = JsonLines(True, keeps_last, tuple(nulls), not may_grow and may_have_json_documents(paths, raw=raw))
+        columns = _with_partition_columns(
+            _partition_columns(paths, [], types, json_schema.columns), json_schema.columns
+        )
         return _with_formats(Table(paths, form, columns, raw, json_schema.inner), formats, declared_columns)
     paths = _rereadable(paths, raw=raw)
-    inputs = _find(paths, raw=raw, may_grow=may_grow)
-    partition_columns = _folders(paths, inputs, types, ())
+    inputs = _find_text_inputs(paths, raw=raw, may_grow=may_grow)
+    partition_columns = _partition_columns(paths, inputs, types, ())
     file_types = {name: kind for name, kind in types.items() if name not in partition_columns}
     options = options_of(paths)
     json_schema = find_json_columns(
@@ -252,7 +254,7 @@ def json_table(
     for text in json_schema.notes:
         note(text)
     form = JsonLines(False, keeps_last, tuple(nulls), json_schema.has_documents)
-    columns = _beside_folders(partition_columns, json_schema.columns)
+    columns = _with_partition_columns(partition_columns, json_schema.columns)
     return _with_formats(Table(paths, form, columns, raw, json_schema.inner, size=_text_bytes(inputs)), formats)
 
 
@@ -285,13 +287,13 @@ def columnar_table(
         types: the types that the user declared for partition columns.
     """
     format_info = file_format(form)
-    if worker_path := next((path for path in map(os.fsencode, paths) if host_and_place(path)), None):
+    if worker_path := next((path for path in map(os.fsencode, paths) if split_host_path(path)), None):
         raise UsageError(
             f"cannot read {format_info.title} from a worker's disk: {shown(worker_path)}: move it to shared storage"
         )
     from mrcore.formats.schemas.table_columns import as_growing, columns_and_inner
 
-    if declared_columns := _stated(schema, types or {}, is_json=True, is_wide=True):
+    if declared_columns := _declared_columns(schema, types or {}, is_json=True, is_wide=True):
         file_columns = tuple[Column, ...]()
         is_sample = False
         if not may_grow:
@@ -304,7 +306,9 @@ def columnar_table(
         columns, inner = columns_and_inner(declared_columns, file_columns)
         if is_sample:
             columns = tuple([msgspec.structs.replace(column, optional=True) for column in columns])
-        return Table(paths, form, _beside_folders(_folders(paths, [], {}, columns), columns), inner=inner)
+        return Table(
+            paths, form, _with_partition_columns(_partition_columns(paths, [], {}, columns), columns), inner=inner
+        )
     inputs = find_inputs(paths)
     if may_grow:
         inputs = [source._replace(state=None) for source in inputs if _is_complete(source, form)]
@@ -317,8 +321,8 @@ def columnar_table(
     (columns, inner) = columns_and_inner((), find(sampled_inputs, form, ()))
     size = _text_bytes(inputs)
     if len(sampled_inputs) < len(inputs):
-        _have_checked(paths, _names_in(sampled_inputs, form))
-    partition_columns = _folders(paths, inputs, types or {}, (), columns)
+        _require_sampled_schemas(paths, _names_in(sampled_inputs, form))
+    partition_columns = _partition_columns(paths, inputs, types or {}, (), columns)
     if invalid_name := next((name for name in types or () if name not in partition_columns), None):
         raise UsageError(
             f"--type is for CSV, JSON and partition columns: state the type of {invalid_name!r} in --schema"
@@ -327,7 +331,7 @@ def columnar_table(
         columns = tuple(map(as_growing, columns))
         inner = tuple(map(as_growing, inner))
     size = size * EXPANSION if size and format_info.is_compressed else size
-    return Table(paths, form, _beside_folders(partition_columns, columns), inner=inner, size=size)
+    return Table(paths, form, _with_partition_columns(partition_columns, columns), inner=inner, size=size)
 
 
 def _is_complete(source: Input, form: ColumnarForm) -> bool:

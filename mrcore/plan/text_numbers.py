@@ -60,7 +60,7 @@ PARSED = f"{HIDDEN}parsed "
 _SORTABLE = f"{PARSED}sortable"
 _NUMERIC = (*NUMBERS, *DECIMALS)
 _TRUTHS = ("true", "false")
-_QUOTED = r"-?(0|[1-9]\d{0,14})(\.\d+)?"
+_NUMBER_PATTERN = r"-?(0|[1-9]\d{0,14})(\.\d+)?"
 
 
 def as_number(rows: Node, column: Column) -> Expression:
@@ -155,7 +155,7 @@ def why_text_in(rows: Node, name: str) -> str:
     return next(filter(None, map(why_text, [schema[name], *source_columns])), "")
 
 
-def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
+def _note_text_ordering(rows: Node, name: str, column: Column | None) -> None:
     """Prints a note if a column is, or may be, ordered as text although its file contains numbers.
 
     Raises:
@@ -174,7 +174,7 @@ def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
 
     if column is not None and (reason := why_text(column)):
         note_once(rows, f"column {name!r} is compared as text, because {reason}")
-    elif column is not None and re.fullmatch(_QUOTED, first_value := first_text(rows, name, JsonLines)):
+    elif column is not None and re.fullmatch(_NUMBER_PATTERN, first_value := first_text(rows, name, JsonLines)):
         note_once(
             rows,
             f"column {name!r} has numbers in quotes, such as {first_value!r}, which are compared as text: --type "
@@ -213,7 +213,7 @@ def check_order(rows: Node, values: Value) -> None:
         )
 
 
-def tell_of_keys(rows: Node, names: Sequence[str], *, meets_others: bool = False) -> None:
+def note_float_keys(rows: Node, names: Sequence[str], *, meets_others: bool = False) -> None:
     """Prints a note if float keys may merge values that are spelled differently in the files, such as 1.1 and 1.10.
 
     The other spelling may occur beyond the sample or in the files of another dataset.
@@ -278,7 +278,7 @@ def fit_numbers(rows: Node, expression: Expression) -> Expression:
         """Returns one call with its text arguments parsed as the operation requires."""
         # Parse text columns of true and false where the operation takes booleans.
         is_cast = call.operation in ("to_int", "to_float")
-        for index in [0] if is_cast else _truth_places(call.operation, arguments):
+        for index in [0] if is_cast else _boolean_argument_indexes(call.operation, arguments):
             value, kind = arguments[index]
             if isinstance(value, Col) and kind == "string" and first_text(rows, value.name).lower() in _TRUTHS:
                 if is_cast:
@@ -294,7 +294,7 @@ def fit_numbers(rows: Node, expression: Expression) -> Expression:
         if may_be_concat and any(_is_text(argument, schema) for argument in arguments):
             call = Call(CONCAT, call.arguments)
             may_be_concat = False
-        arguments = [_Typed(*argument) for argument in _plain_operands(call.operation, arguments, schema)]
+        arguments = [_Typed(*argument) for argument in _coerce_mixed_json_operands(call.operation, arguments, schema)]
         columns = [
             schema[argument.expression.name] if isinstance(argument.expression, Col) else None for argument in arguments
         ]
@@ -303,7 +303,7 @@ def fit_numbers(rows: Node, expression: Expression) -> Expression:
             # Parse as float, so that a fraction beyond the sample does not make the null test fail.
             arguments[0] = _Typed(as_number(rows, msgspec.structs.replace(null_tested, numbers="float")), "float")
         # Parse numeric text where the operation takes numbers.
-        numeric_indexes = _numeric_places(call, arguments, columns)
+        numeric_indexes = _numeric_argument_indexes(call, arguments, columns)
         if call.operation == "choose" and not numeric_indexes:
             numeric_indexes = _numeric_branches(arguments, schema)
         for index in numeric_indexes:
@@ -311,7 +311,9 @@ def fit_numbers(rows: Node, expression: Expression) -> Expression:
             if column is not None and _may_be_numbers(column):
                 arguments[index] = _Typed(as_number(rows, column), column.numbers or "float")
                 if call.operation == "choose":  # in coalesce(), the null test must use the parsed value too
-                    arguments[0] = arguments[0]._replace(expression=_of_numbers(arguments[0].expression, column, rows))
+                    arguments[0] = arguments[0]._replace(
+                        expression=_null_test_on_numbers(arguments[0].expression, column, rows)
+                    )
             elif column is not None and (reason := why_text(column)):
                 concat_hint = "; to join texts, use mr.concat_str()" if may_be_concat else ""
                 raise UsageError(f"column {column.name!r} is text, not numbers, because {reason}{concat_hint}")
@@ -333,7 +335,7 @@ def fit_numbers(rows: Node, expression: Expression) -> Expression:
 _NULL = _Typed(Lit(None), "null")
 
 
-def _plain_operands(
+def _coerce_mixed_json_operands(
     operation: str, arguments: Sequence[tuple[Expression, str]], schema: Mapping[str, Column]
 ) -> list[tuple[Expression, str]]:
     """Returns a call's ``(argument, type)`` pairs with JSON columns of mixed types made usable.
@@ -375,7 +377,7 @@ def _plain_operands(
     ]
 
 
-def _truth_places(operation: str, arguments: Sequence[_Typed]) -> list[int]:
+def _boolean_argument_indexes(operation: str, arguments: Sequence[_Typed]) -> list[int]:
     """Returns the indexes of the arguments that the operation requires or accepts as booleans."""
     if operation in ("math.to_bool", "math.addend"):
         return [0]
@@ -403,10 +405,10 @@ def _call(operation: str, arguments: Sequence[_Typed]) -> _Typed:
     return _Typed(call, typed_call(call, arguments)[1])
 
 
-def _of_numbers(condition: Expression, column: Column, rows: Node) -> Expression:
+def _null_test_on_numbers(condition: Expression, column: Column, rows: Node) -> Expression:
     """Returns a null test of a text column rewritten to test its parsed numbers. Other conditions are unchanged."""
     if isinstance(condition, Call) and condition.operation == "not":
-        return Call("not", (_of_numbers(condition.arguments[0], column, rows),))
+        return Call("not", (_null_test_on_numbers(condition.arguments[0], column, rows),))
     is_test = isinstance(condition, Call) and condition.operation == "is_null"
     is_test = is_test and isinstance(condition, Call) and condition.arguments[0] == Col(column.name)
     return Call("is_null", (as_number(rows, column),)) if is_test else condition
@@ -420,7 +422,7 @@ def _numeric_branches(arguments: Sequence[_Typed], schema: Schema) -> list[int]:
     return indexes if are_numbers else []
 
 
-def _numeric_places(call: Call, arguments: Sequence[_Typed], columns: Sequence[Column | None]) -> list[int]:
+def _numeric_argument_indexes(call: Call, arguments: Sequence[_Typed], columns: Sequence[Column | None]) -> list[int]:
     """Returns the indices of the arguments that have to be numbers."""
     if call.operation == IS_IN:
         values = [literal for literal in literals_of(arguments[1].expression) if literal.value is not None]
@@ -461,7 +463,7 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
         compares = definition.takes == "ordered"
         if column is None:
             if compares:
-                _tell_of_text(rows, name, None)
+                _note_text_ordering(rows, name, None)
             return name
         if compares and column.type == "string" and not column.numbers:
             from mrcore.plan.text_times import as_time, sortable_text
@@ -475,7 +477,7 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
         needs_numbers = definition.takes == "numbers" and _may_be_numbers(column)
         if not needs_numbers and not (column.numbers and (compares or column.markers)):
             if compares:
-                _tell_of_text(rows, name, column)
+                _note_text_ordering(rows, name, column)
             return name
         value = as_number(rows, column)
         parsed_name = f"{PARSED}number{HIDDEN}{name}"
@@ -527,7 +529,7 @@ def sort_key_of(rows: Node, name: str) -> Expression:
 
         if (times := sort_key(rows, name)) is not None:
             return times
-    _tell_of_text(rows, name, column)
+    _note_text_ordering(rows, name, column)
     return Col(name)
 
 
@@ -545,12 +547,12 @@ def fit_order(rows: Node, order: Order, create_sort: Callable[[Node, Order], Nod
         new_order.append((name, descends))
     if not key_columns:
         return create_sort(rows, order)
-    from mrcore.plan.json_keys import without_others
+    from mrcore.plan.json_keys import without_extra_keys
 
     original_columns = tuple([(column.name, Col(column.name)) for column in columns_of(rows) or ()])
     rows = Select(rows, tuple(key_columns.items()), True)
     return SelectRemaining(
-        create_sort(without_others(rows, columns_of(rows) or ()), tuple(new_order)), original_columns
+        create_sort(without_extra_keys(rows, columns_of(rows) or ()), tuple(new_order)), original_columns
     )
 
 

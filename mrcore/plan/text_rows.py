@@ -9,7 +9,7 @@ from mrcore.engine.functions.implied_rows import COUNT, FILE, WORD, PostingRows,
 from mrcore.formats.row_form import Column
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
-from mrcore.plan.properties import element_type, fields_of, is_native, maker_of, part_types, schema_of
+from mrcore.plan.properties import element_type, fields_of, is_native, producer_of, part_types, schema_of
 
 
 def as_rows(plan: Node, *, needs_types: bool = False) -> Node:
@@ -23,12 +23,14 @@ def as_rows(plan: Node, *, needs_types: bool = False) -> Node:
         return plan
     if columns[1:2] == (FILE,):
         return nodes.Apply(plan, "flat_map", PostingRows(columns))
-    if (native_rows := _of_native_rows(plan) if len(columns) == 1 else _of_grouped_rows(plan, columns)) is not None:
+    if (
+        native_rows := _as_native_rows(plan) if len(columns) == 1 else _counts_as_aggregation(plan, columns)
+    ) is not None:
         return native_rows
     return nodes.Apply(plan, "map", TextRow(columns, needs_types or columns[-1].type != "json"))
 
 
-def _of_grouped_rows(plan: Node, columns: tuple[Column, ...]) -> Node | None:
+def _counts_as_aggregation(plan: Node, columns: tuple[Column, ...]) -> Node | None:
     """Rewrites a count of a column's values or words as a row aggregation. Returns None for other pairs."""
     group = plan.input if isinstance(plan, nodes.Sort) else plan
     if not isinstance(group, nodes.Group) or columns[1] != COUNT or columns[0].type in ("float", "json"):
@@ -36,7 +38,7 @@ def _of_grouped_rows(plan: Node, columns: tuple[Column, ...]) -> Node | None:
     text = group.input.input if isinstance(group.input, nodes.Tokens) else None
     if isinstance(text, nodes.Scan) or (isinstance(text, nodes.Apply) and type(text.input) is nodes.Table):
         return None  # the text counting kernel is faster
-    if (rows := _of_native_rows(group.input)) is None:
+    if (rows := _as_native_rows(group.input)) is None:
         return None
     from mrcore.plan.word_rows import counted, top
 
@@ -44,7 +46,7 @@ def _of_grouped_rows(plan: Node, columns: tuple[Column, ...]) -> Node | None:
     return top(counts, (columns[0].name, COUNT.name), plan.limit) if isinstance(plan, nodes.Sort) else counts
 
 
-def _of_native_rows(plan: Node) -> Node | None:
+def _as_native_rows(plan: Node) -> Node | None:
     """Rewrites a plan of words, or of a column's values, with row operators. Returns None if that is impossible."""
     from mrcore.engine.functions.row_functions import ColumnOf
 
@@ -67,14 +69,14 @@ def implied_columns(plan: Node) -> tuple[Column, ...] | None:
 
     A column whose type a user function determines gets the type ``json``.
     """
-    if isinstance(union := maker_of(plan), nodes.Union):
+    if isinstance(union := producer_of(plan), nodes.Union):
         return _of_union(union)
     if element_type(plan) != "pairs":
         single = _column_of(plan)
         return None if single is None else (single,)
-    producer = maker_of(plan)
+    producer = producer_of(plan)
     while isinstance(producer, nodes.Sort | nodes.Repartition):
-        producer = maker_of(producer.input)
+        producer = producer_of(producer.input)
     if isinstance(producer, nodes.Group) and isinstance(producer.aggregate, nodes.Counting | nodes.Postings):
         key = _column_of(producer.input) or Column("key", "json")
         if isinstance(producer.aggregate, nodes.Postings):
@@ -105,7 +107,7 @@ def _of_union(union: Node) -> tuple[Column, ...] | None:
     stack = [union]
     seen = set[bytes]()
     while stack and len(schemas) < 2:
-        node = maker_of(stack.pop())
+        node = producer_of(stack.pop())
         if not isinstance(node, nodes.Union):
             schemas.add(implied_columns(node))
         elif node.digest not in seen:
@@ -116,9 +118,9 @@ def _of_union(union: Node) -> tuple[Column, ...] | None:
 
 def _column_of(plan: Node) -> Column | None:
     """Returns the implied column of lines, words or a column's values, or None for other elements."""
-    producer = maker_of(plan)
+    producer = producer_of(plan)
     while isinstance(producer, nodes.SortLines) or (isinstance(producer, nodes.Distinct) and not producer.approx):
-        producer = maker_of(producer.input)
+        producer = producer_of(producer.input)
     if isinstance(producer, nodes.Scan | nodes.Tokens):
         is_line = isinstance(producer, nodes.Scan) or producer.keys.tokenizer == "lines"
         return Column("line", "string") if is_line else WORD
@@ -134,7 +136,7 @@ def _column_of(plan: Node) -> Column | None:
     return None
 
 
-def is_left_natively(node: nodes.Apply) -> bool:
+def is_written_by_native_stage(node: nodes.Apply) -> bool:
     """Whether the native stage below a node from :func:`as_rows` can write the node's rows directly."""
     keys = node.input
     if not isinstance(keys, nodes.Group | nodes.Sort | nodes.Distinct) or not is_native(keys):

@@ -115,7 +115,7 @@ class ColumnSample(TimeSample):
     @property
     def needs_more(self) -> bool:
         """Whether the sampled rows have had no value yet, or leave the day/month order ambiguous."""
-        return self.is_open or (self._has_rows and not self._count)
+        return self.is_order_unresolved or (self._has_rows and not self._count)
 
     def take(self, texts: list[str]) -> None:
         """Adds the distinct, non-missing values of a batch to the sample."""
@@ -143,12 +143,12 @@ def sample_of(origins: Sequence[tuple[Table, Column]]) -> ColumnSample:
         sample = ColumnSample(origins)
         cache[key] = sample
         with suppress_unless_outage(InputError):  # the job reports the error, unless the files exist by then
-            for batches in _files(origins, sample):
+            for batches in _batches_by_file(origins, sample):
                 for (texts,) in batches:
                     sample.take(texts)
                     if not sample.orders or (sample.is_enough and not sample.numeric):
                         return sample
-                    if sample.is_enough and not sample.is_open:
+                    if sample.is_enough and not sample.is_order_unresolved:
                         break  # another file may use a different day/month order
             if not sample.first and not sample.other:  # the statistics of Parquet may still have a value
                 sample.take([first_text_in(*origins[0]) or ""])
@@ -162,7 +162,7 @@ def spellings_in(rows: Node, name: str) -> set[str]:
     if sample.spellings is None:
         masked = set[str]()
         with suppress_unless_outage(InputError):
-            for batches in itertools.islice(_files(origins, ColumnSample()), SPELLING_FILES_MAX):
+            for batches in itertools.islice(_batches_by_file(origins, ColumnSample()), SPELLING_FILES_MAX):
                 for (texts,) in batches:
                     masked.update(spelling_of("\n".join(texts)).split("\n") if texts else ())
         sample.spellings = {spelling if _is_value(spelling) else "" for spelling in masked}
@@ -182,12 +182,14 @@ def are_uniform(spellings: Collection[str]) -> bool:
 def first_texts_of_files(table: Table, column: Column) -> Iterator[str]:
     """Yields the first non-missing values of a text column from each sampled file."""
     with suppress_unless_outage(InputError):
-        for batches in _files([(table, column)], ColumnSample()):
+        for batches in _batches_by_file([(table, column)], ColumnSample()):
             for (texts,) in itertools.islice(batches, 1):
                 yield from filter(_is_value, map(str.strip, dict.fromkeys(texts)))
 
 
-def _files(origins: Sequence[tuple[Table, Column]], sample: ColumnSample) -> Iterator[Iterator[list[list[str]]]]:
+def _batches_by_file(
+    origins: Sequence[tuple[Table, Column]], sample: ColumnSample
+) -> Iterator[Iterator[list[list[str]]]]:
     """Yields an iterator of value batches for the start of each file, then longer ones while ``sample`` needs more."""
     for table, column in origins:
         if column.in_path:

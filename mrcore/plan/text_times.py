@@ -63,8 +63,8 @@ _NANOSECONDS = r"[.,]\d{7}"
 _FULL_DATE = r"\d{4}(?:[-/.]\d\d?[-/.]\d|\d{4}T\d)"
 _ISO_DATE = r"\d{4}-\d\d-\d\d"
 _YEAR_OF_NO_DATE = r"[12]\d{3}(?!-\d\d-(?!00)\d\d$)"  # 2026-02-30 is an invalid date, but 1994-00-00 is a partial one
-_OF_TIME = ("to_date", "to_timestamp", *TIME_PARTS)
-_TO_TIME = (
+_TAKES_TIME = ("to_date", "to_timestamp", *TIME_PARTS)
+_RETURNS_TIME = (
     "dt.to_datetime", "dt.truncate", "dt.round", "dt.offset_by", "dt.month_start", "dt.month_end", "dt.from_epoch",
     "dt.in_zone",
 )  # fmt: skip
@@ -88,7 +88,9 @@ def with_formats(table: Table, formats: Mapping[str, str], declared_columns: Seq
             )
         if column.type in TIMES and column.name not in format_by_name:
             sample = sample_of(((table, column),))
-            format_by_name[column.name] = _order(column.name, sample, type_option(column.name, column.type, "ORDER"))
+            format_by_name[column.name] = _checked_date_order(
+                column.name, sample, type_option(column.name, column.type, "ORDER")
+            )
     assert isinstance(table.form, Csv | JsonLines)
     form = msgspec.structs.replace(table.form, formats=tuple([pair for pair in format_by_name.items() if pair[1]]))
     return msgspec.structs.replace(table, form=form)
@@ -100,7 +102,7 @@ def detected_format(rows: Node, name: str) -> str:
     Raises:
         UsageError: the sampled values fit several orders.
     """
-    return _order(name, sample_of(origins_of(rows, name)), "format='ORDER'")
+    return _checked_date_order(name, sample_of(origins_of(rows, name)), "format='ORDER'")
 
 
 def time_of_text(value: Expression, kind: str, form: str) -> Call:
@@ -119,7 +121,7 @@ def as_time(rows: Node, name: str) -> Call | None:
         return None
     if sample.is_iso and are_uniform(spellings_in(rows, name) - {""}):
         return None
-    if not _has_order(sample, name):
+    if not _knows_date_order(sample, name):
         return None
     if (sample.others and not sample.is_iso) or not rows.is_bounded:
         remedy = f"{sample.option(sample.kind)} reads them as times"
@@ -129,9 +131,9 @@ def as_time(rows: Node, name: str) -> Call | None:
                 f"the column also has {sample.other!r}: mark that value as missing with --null (nulls=), or write "
                 f"{conversion}"
             )
-        _tell(sample, f"column {name!r} has times such as {sample.first!r}, which are compared as text: {remedy}")
+        _note_once(sample, f"column {name!r} has times such as {sample.first!r}, which are compared as text: {remedy}")
         return None
-    return _parsed(sample, name)
+    return _parse_column(sample, name)
 
 
 def sort_key(rows: Node, name: str) -> Expression | None:
@@ -146,7 +148,7 @@ def sort_key(rows: Node, name: str) -> Expression | None:
     has_nanoseconds = any(re.search(_NANOSECONDS, spelling) for spelling in sorted(spellings_in(rows, name)))
     key = sortable_text(rows, name) if has_nanoseconds else None
     if key is None:
-        key = Call("to_text", (_parsed(sample, name),))
+        key = Call("to_text", (_parse_column(sample, name),))
     return Call("choose", (Call("is_null", (key,)), Col(name), key))
 
 
@@ -160,7 +162,7 @@ def sortable_text(rows: Node, name: str, *, in_any_spelling: bool = False) -> Ex
         in_any_spelling: also accept times that are not in ISO 8601, if their day/month order is known.
     """
     sample = _sample_of_times(rows, name) if rows.is_bounded else None
-    if sample is None or not (sample.is_iso or (in_any_spelling and _has_order(sample, name))):
+    if sample is None or not (sample.is_iso or (in_any_spelling and _knows_date_order(sample, name))):
         return None
     if any(table.cut for table, _ in origins_of(rows, name)):  # a view merges these extremes with those of its stream
         return None
@@ -169,7 +171,7 @@ def sortable_text(rows: Node, name: str, *, in_any_spelling: bool = False) -> Ex
         begins_with_digit = Call("and", (Call("not", (is_before_digits,)), Call("less", (Col(name), Lit(":")))))
         key = Call("choose", (begins_with_digit, Col(name), Lit(None)))
     else:
-        key = Call("to_text", (_parsed(sample, name),))
+        key = Call("to_text", (_parse_column(sample, name),))
     return _with_sort_key(Col(name), key)
 
 
@@ -214,20 +216,25 @@ def _may_be_codes(sample: ColumnSample) -> bool:
     return sample.is_iso and not re.match(_FULL_DATE, sample.first)
 
 
-def _has_order(sample: ColumnSample, name: str) -> bool:
+def _knows_date_order(sample: ColumnSample, name: str) -> bool:
     """Whether the day/month order is known or not needed. Prints a note if it is ambiguous."""
     if sample.numeric and not sample.order:
-        _tell(sample, f"times are compared as text: {sample.question(name, sample.option(sample.kind, 'ORDER'))}")
+        _note_once(
+            sample,
+            f"times are compared as text: {sample.explain_unresolved_order(name, sample.option(sample.kind, 'ORDER'))}",
+        )
         return False
     return True
 
 
-def _parsed(sample: ColumnSample, name: str) -> Call:
+def _parse_column(sample: ColumnSample, name: str) -> Call:
     """Returns the call that parses column ``name`` as times, and prints a note unless they are in ISO 8601."""
     if sample.is_iso:  # values beyond the sample may have a time of day
         return time_of_text(Col(name), "timestamp", "")
     order_hint = f", with the {ORDERS[sample.order]} first as in {sample.shown[-1]!r}" if sample.order else ""
-    _tell(sample, f"column {name!r} is compared as {sample.kind}s{order_hint}: {sample.option('string')} compares text")
+    _note_once(
+        sample, f"column {name!r} is compared as {sample.kind}s{order_hint}: {sample.option('string')} compares text"
+    )
     return time_of_text(Col(name), sample.kind, sample.order)
 
 
@@ -254,20 +261,22 @@ def fit_times(rows: Node, expression: Expression, text_names: Container[str]) ->
     def of_call(call: Call, arguments: list[Expression]) -> Expression:
         first = arguments[0]
         replacement = None
-        if call.operation in _OF_TIME and isinstance(first, Col) and is_text(first):
+        if call.operation in _TAKES_TIME and isinstance(first, Col) and is_text(first):
             if form := detected_format(rows, first.name):
                 replacement = time_of_text(first, "date" if call.operation == "to_date" else "timestamp", form)
                 replacement = Call(call.operation, (replacement,)) if call.operation in TIME_PARTS else replacement
         elif call.operation.startswith("dt.") and isinstance(first, Col) and is_text(first):
             replacement = _with_order(rows, call.operation, first, arguments[1:])
         elif call.operation in ("less", "equal") and any(map(is_text, arguments)):
-            replacement = _compared(rows, call.operation, arguments, [is_text(operand) for operand in arguments])
+            replacement = _coerce_comparison(
+                rows, call.operation, arguments, [is_text(operand) for operand in arguments]
+            )
         elif call.operation in ("less", "equal") and rows.is_bounded:
-            replacement = _compared_choice(rows, call.operation, arguments)
+            replacement = _coerce_choice_comparison(rows, call.operation, arguments)
         elif call.operation in ("math.least", "math.greatest") and rows.is_bounded:
             replacement = _extreme_of_two(rows, call.operation, *arguments)
         elif call.operation == IS_IN and isinstance(first, Col) and is_text(first):
-            replacement = _looked_up(rows, first, arguments[1])
+            replacement = _coerce_is_in(rows, first, arguments[1])
         if replacement is not None:
             replacements.append(replacement)
         return replacement or Call(call.operation, tuple(arguments))
@@ -288,7 +297,9 @@ def _with_order(rows: Node, operation: str, text: Col, options: Sequence[Express
     return Call(operation, (time_of_text(text, "timestamp", form), *options))
 
 
-def _compared(rows: Node, operation: str, sides: Sequence[Expression], are_texts: Sequence[bool]) -> Call | None:
+def _coerce_comparison(
+    rows: Node, operation: str, sides: Sequence[Expression], are_texts: Sequence[bool]
+) -> Call | None:
     """Rewrites a comparison involving a text column to compare times. Returns None if it needs no change."""
     column, other = sides if are_texts[0] else sides[::-1]
     assert isinstance(column, Col)
@@ -300,11 +311,13 @@ def _compared(rows: Node, operation: str, sides: Sequence[Expression], are_texts
         other = _time_literal(other.value, column.name, times, is_stream=not rows.is_bounded)
     else:
         sample = _sample_of_times(rows, column.name) if is_typed or all(are_texts) else None
-        if sample is None or (isinstance(other, Col) and not is_typed and _are_alike(rows, operation, column, other)):
+        if sample is None or (
+            isinstance(other, Col) and not is_typed and _compares_as_text(rows, operation, column, other)
+        ):
             return None
-        if not _has_order(sample, column.name):
+        if not _knows_date_order(sample, column.name):
             return None
-        times = _parsed(sample, column.name)
+        times = _parse_column(sample, column.name)
         if isinstance(other, Col) and not is_typed:
             return _compared_columns(rows, operation, column, times, other)
     comparison = Call(operation, (times, other) if are_texts[0] else (other, times))
@@ -327,7 +340,7 @@ def _have_nanoseconds(rows: Node, left: str, right: str) -> bool:
     return re.search(_NANOSECONDS, left_time) is not None and _have_one_form(left_time, right_time)
 
 
-def _compared_choice(rows: Node, operation: str, sides: Sequence[Expression]) -> Call | None:
+def _coerce_choice_comparison(rows: Node, operation: str, sides: Sequence[Expression]) -> Call | None:
     """Rewrites a comparison of a time literal with a ``when`` or ``coalesce`` of text columns to compare times.
 
     Returns None if the comparison has another form.
@@ -374,12 +387,12 @@ def _times_of_texts(rows: Node, texts: Expression) -> Call | None:
     value = evaluate(schema_of(rows) or NO_COLUMNS, texts)
     origins = text_columns(value.lineage.origins) if value.type == "string" else []
     sample = _sample_of_origins(origins)
-    if sample is None or _may_be_codes(sample) or not _has_order(sample, origins[0][1].name):
+    if sample is None or _may_be_codes(sample) or not _knows_date_order(sample, origins[0][1].name):
         return None
     return time_of_text(texts, "timestamp", sample.order)
 
 
-def _looked_up(rows: Node, column: Col, values: Expression) -> Call | None:
+def _coerce_is_in(rows: Node, column: Col, values: Expression) -> Call | None:
     """Rewrites ``is_in`` on a text column to compare times. Returns None if it needs no change."""
     if _sample_of_times(rows, column.name) is None and rows.is_bounded:  # avoids decoding a long list
         return None
@@ -402,14 +415,14 @@ def _looked_up(rows: Node, column: Col, values: Expression) -> Call | None:
 def _is_typed_time(rows: Node, value: Expression) -> bool:
     """Whether an expression has the type date or timestamp, as opposed to holding times as text."""
     if isinstance(value, Call):
-        return value.operation.partition("_")[2] in TIMES or value.operation in _TO_TIME
+        return value.operation.partition("_")[2] in TIMES or value.operation in _RETURNS_TIME
     if isinstance(value, Lit):
         return value.kind in TIMES
     column = _column_of(rows, value.name)
     return column is not None and column.type in TIMES
 
 
-def _are_alike(rows: Node, operation: str, times: Col, other: Col) -> bool:
+def _compares_as_text(rows: Node, operation: str, times: Col, other: Col) -> bool:
     """Whether a text column of times is compared with another text column without parsing either."""
     sample = _sample_of_times(rows, other.name)
     if sample is None or (operation == "equal" and _have_nanoseconds(rows, times.name, other.name)):
@@ -434,7 +447,7 @@ def _times_for_literals(rows: Node, name: str, texts: Sequence[str], *, is_equal
             remedy = f"col({name!r}).timestamp(format=...) reads the values as times"
             other = sample_of(origins).other or first
             text = f"column {name!r} is compared as text, because {other!r} is not a time in a known spelling: {remedy}"
-            _tell(sample_of(origins), text)
+            _note_once(sample_of(origins), text)
         return None
     if sample.is_iso:
         if all(re.search(_NANOSECONDS, text) and _have_one_form(text, sample.first) for text in texts) and texts:
@@ -446,16 +459,16 @@ def _times_for_literals(rows: Node, name: str, texts: Sequence[str], *, is_equal
             return None
     elif is_equality and sample.numeric and not sample.order and not any(map(sorts_as_text, texts)):
         return None  # equal strings are equal times in any day/month order
-    if not _has_order(sample, name):
+    if not _knows_date_order(sample, name):
         return None
     if offset_of(sample.first).strip("+-0") and not all(map(offset_of, texts)):
-        _tell(
+        _note_once(
             sample,
             f"column {name!r} has times with an offset, such as {sample.first!r}, but is compared with a time that "
             "has no offset and counts as UTC: add an offset to that time, or compare text with "
             f"{sample.option('string')}",
         )
-    return _parsed(sample, name)
+    return _parse_column(sample, name)
 
 
 def _have_one_form(time: str, other: str) -> bool:
@@ -539,17 +552,17 @@ def _column_of(rows: Node, name: str) -> Column | None:
     return None if schema is None else schema.get(name)
 
 
-def _order(name: str, sample: ColumnSample, option: str) -> str:
+def _checked_date_order(name: str, sample: ColumnSample, option: str) -> str:
     """Returns the sample's day/month order and prints a note about it. Raises UsageError if it is ambiguous."""
-    if sample.is_open:
-        raise UsageError(sample.question(name, option))
+    if sample.is_order_unresolved:
+        raise UsageError(sample.explain_unresolved_order(name, option))
     if sample.order:
         text = f"column {name!r} is read with the {ORDERS[sample.order]} first ({sample.order})"
-        _tell(sample, f"{text}, as {sample.shown[-1]!r} shows")
+        _note_once(sample, f"{text}, as {sample.shown[-1]!r} shows")
     return sample.order
 
 
-def _tell(sample: ColumnSample, text: str) -> None:
+def _note_once(sample: ColumnSample, text: str) -> None:
     """Prints a note, unless it has already been printed for this sample."""
     if text not in sample.told:
         sample.told.append(text)

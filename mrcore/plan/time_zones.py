@@ -52,7 +52,11 @@ def fit_zone(rows: Node, operation: str, arguments: Sequence[Value]) -> Value | 
     option = str(literal_in(options[0])) if options else ""
     zone = "" if times.logical.is_zone_ignored else times.logical.zone
     if operation == "dt.in_zone":
-        return apply("to_timestamp", _moments(times)) if option == "UTC" else apply(operation, _moments(times), option)
+        return (
+            apply("to_timestamp", _without_zone_conversion(times))
+            if option == "UTC"
+            else apply(operation, _without_zone_conversion(times), option)
+        )
     if times.logical.is_zone_ignored and _depends_on_zone(operation, option):
         _note_ignored_zone(rows, operation, arguments)
     if operation == "dt.local_time":
@@ -63,11 +67,12 @@ def fit_zone(rows: Node, operation: str, arguments: Sequence[Value]) -> Value | 
         raise UsageError(f"to_string({option!r}) cannot write the offset of {zone}: use a format without a zone")
     if operation in _READS_CLOCK:
         return apply(operation, _local_times(times), *options)
-    # The plan includes the zone even for "24h", to match streams started by earlier releases; see with_begun_periods().
+    # The plan includes the zone even for "24h", to match streams started by earlier releases; see
+    # with_legacy_periods().
     is_whole_days = operation == "dt.offset_by" and not parse_period(option, "by").length % DAY
     if operation in _MOVES_CLOCK and (is_whole_days or _depends_on_zone(operation, option)):
         return apply("dt.in_zone", apply("dt.move_in_zone", times, zone, operation, option), zone)
-    return apply(operation, _moments(times), *options) if operation == "dt.epoch" else None
+    return apply(operation, _without_zone_conversion(times), *options) if operation == "dt.epoch" else None
 
 
 def check_compared_days(rows: Node, operands: Sequence[Value]) -> None:
@@ -119,7 +124,7 @@ def _depends_on_zone(operation: str, option: str) -> bool:
     return operation in (*_READS_CLOCK, *_MOVES_CLOCK) and operation not in _SAME_IN_ALL_ZONES
 
 
-def _moments(times: Value) -> Value:
+def _without_zone_conversion(times: Value) -> Value:
     """Returns the value with its outermost call removed if that is a ``convert_time_zone``."""
     call = times.expression
     if isinstance(call, Call) and call.operation == "dt.in_zone":
@@ -128,7 +133,7 @@ def _moments(times: Value) -> Value:
 
 
 def _local_times(times: Value) -> Value:
-    return apply("dt.to_local", _moments(times), times.logical.zone)
+    return apply("dt.to_local", _without_zone_conversion(times), times.logical.zone)
 
 
 def _note_ignored_zone(rows: Node, operation: str, arguments: Sequence[Value]) -> None:

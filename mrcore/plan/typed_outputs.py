@@ -53,7 +53,7 @@ def with_numbers(
             typed_columns.append(replace(column, output_type=kind if kind == "string" else ""))
     if not parse_calls:
         return rows, tuple(typed_columns)
-    _tell_of_numbers(rows, [sparse.get(name) or schema[name] for name in parse_calls])
+    _note_parsed_columns(rows, [sparse.get(name) or schema[name] for name in parse_calls])
     return Select(rows, tuple(parse_calls.items()), keeps=True), tuple(typed_columns)
 
 
@@ -70,7 +70,7 @@ def is_output_step(node: Node) -> bool:
     )
 
 
-def _tell_of_numbers(rows: Node, columns: Sequence[Column]) -> None:
+def _note_parsed_columns(rows: Node, columns: Sequence[Column]) -> None:
     """Prints a note that these text columns are written as numbers."""
     from mrcore.formats.schemas.time_formats import type_option
 

@@ -7,7 +7,7 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.errors import UsageError
 from mrcore.plan.coercion import fit_units
 from mrcore.plan.nodes import Select, Union
-from mrcore.plan.properties import columns_of, has_all_columns, maker_of
+from mrcore.plan.properties import columns_of, has_all_columns, producer_of
 from mrcore.plan.text_numbers import fit_branches
 
 TYPE_CHECKING = False
@@ -22,13 +22,15 @@ def union_of(branches: Sequence[Node]) -> Union:
     """Returns the union of the branches, converted to a common schema where possible.
 
     An int column becomes float if another branch has floats in it; otherwise 2 and 2.0 would form two groups. Branches
-    with different columns or incompatible types are left unchanged, and :func:`difference` explains the mismatch.
+    with different columns or incompatible types are left unchanged, and :func:`union_mismatch` explains the mismatch.
     """
     branches = fit_branches(fit_units(branches))
-    return Union(_alike(branches, [columns_of(branch) for branch in branches]))
+    return Union(_with_common_schema(branches, [columns_of(branch) for branch in branches]))
 
 
-def _alike(branches: Sequence[Node], branch_columns: Sequence[tuple[Column, ...] | None]) -> tuple[Node, ...]:
+def _with_common_schema(
+    branches: Sequence[Node], branch_columns: Sequence[tuple[Column, ...] | None]
+) -> tuple[Node, ...]:
     """Returns the branches converted to common types and column order, or unchanged if they are incompatible."""
     first = branch_columns[0]
     if first is None:
@@ -58,13 +60,13 @@ def _alike(branches: Sequence[Node], branch_columns: Sequence[tuple[Column, ...]
 
 def check_one_schema(method: str, rows: Node) -> None:
     """Raises UsageError for a union of different schemas, which ``method`` would mistake for text or objects."""
-    if columns_of(rows) is None and (reason := difference(rows)):
+    if columns_of(rows) is None and (reason := union_mismatch(rows)):
         raise UsageError(f"{method}() needs rows with one schema: {reason}")
 
 
-def difference(node: Node) -> str:
+def union_mismatch(node: Node) -> str:
     """Returns message text on why the branches of a union have no common schema, or "" if that is not the problem."""
-    producer = maker_of(node)
+    producer = producer_of(node)
     branch_columns = [columns_of(branch) for branch in producer.branches] if isinstance(producer, Union) else []
     branch_types = [
         {column.name: column.type for column in columns} for columns in branch_columns if columns is not None

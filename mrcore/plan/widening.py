@@ -93,7 +93,9 @@ def rerun_widened(error: MrcoreError, inferences: Sequence[Inference], rerun: Ca
     with rewritten_notes(hold):
         for inference, table in sampled:
             wide_table = inference.from_all_rows(options_of(table.paths))
-            options_of(wide_table.paths).former_numbers = _with_numbers(table) - _with_numbers(wide_table)
+            options_of(wide_table.paths).former_numbers = _numeric_column_names(table) - _numeric_column_names(
+                wide_table
+            )
             changes += _changes(table, wide_table)
     notes.append(_summary(changes))
     error.args = (str(error).removesuffix(f"; {INFER_ALL}"),)
@@ -122,7 +124,7 @@ def _lacks_column(error: MrcoreError, table: Table) -> bool:
     return any(re.search(rf"(?<!\w){re.escape(name)}(?!\w)", text.partition("columns are")[0]) for name in unseen)
 
 
-def _with_numbers(table: Table) -> set[str]:
+def _numeric_column_names(table: Table) -> set[str]:
     """Returns the names of the columns and nested fields that hold numbers or numeric text."""
     return {column.name for column in (*table.columns, *table.inner) if column.type in NUMBERS or column.numbers}
 

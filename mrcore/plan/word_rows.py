@@ -11,7 +11,7 @@ from mrcore.errors import UsageError
 from mrcore.plan import nodes
 from mrcore.plan.lists import explode
 from mrcore.plan.nodes import Node
-from mrcore.plan.properties import columns_of, maker_of
+from mrcore.plan.properties import columns_of, producer_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -47,9 +47,9 @@ def documents_of(plan: Node) -> Documents | None:
 
 def names_of(plan: Node) -> tuple[str, ...] | None:
     """Returns the column names if the plan's rows are words or lines, otherwise None."""
-    if (documents := documents_of(maker_of(plan))) is not None:
+    if (documents := documents_of(producer_of(plan))) is not None:
         return *documents.by, WORD.name
-    producer = maker_of(plan)
+    producer = producer_of(plan)
     if isinstance(producer, nodes.GroupBy):  # its names are known even if its input types are not
         names = (*(producer.shown or producer.by), *[aggregate.name for aggregate in producer.aggregates])
     else:
@@ -69,7 +69,7 @@ def counted(rows: Node, names: tuple[str, ...], min_count: int = 1) -> Node:
     if COUNT.name in names:
         remedy = "sum that column, as in group_by('word').agg(n=mr.sum('count')), or call size() for the number of rows"
         raise UsageError(f"the rows have a column 'count' already: {remedy}")
-    counts = _counted_first(rows, min_count)
+    counts = _count_before_filters(rows, min_count)
     if counts is not None:
         return counts
     counts = nodes.GroupBy(rows, names, (RowAggregate(COUNT.name, "count"),))
@@ -80,7 +80,7 @@ def counted(rows: Node, names: tuple[str, ...], min_count: int = 1) -> Node:
     )
 
 
-def _counted_first(rows: Node, min_count: int) -> Node | None:
+def _count_before_filters(rows: Node, min_count: int) -> Node | None:
     """Rewrites a count of filtered words from text files to count first, so each distinct word is tested once.
 
     Returns None if the plan has another form.

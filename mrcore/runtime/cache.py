@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from mrcore.engine.operators.text import ParseLines
     from mrcore.formats.discovery.inputs import Found
     from mrcore.formats.row_form import Column
-    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.left_parts import MaterializedPart
 
 
 class CacheCell:
@@ -62,7 +62,7 @@ class CacheCell:
 
     def fill(
         self,
-        parts: Sequence[LeftPart],
+        parts: Sequence[MaterializedPart],
         parser: ParseLines | None,
         found: Sequence[Found],
         tmp: bytes,
@@ -86,7 +86,7 @@ class CacheCell:
             stored_parts: list[StoredPart] = []
             try:
                 for number, part in enumerate(parts):
-                    path = _moved(part.path, folder.file(f"part-{number}"))
+                    path = _rename_or_copy(part.path, folder.file(f"part-{number}"))
                     stored = StoredPart(path, part.size, part.payload, part.partitions, part.raw_bytes, part.rows)
                     stored_parts.append(stored)
             except MrcoreError:
@@ -95,7 +95,7 @@ class CacheCell:
             self._stored = Stored(tuple(stored_parts), parser, folder, tuple(found), columns)
 
 
-def _moved(path: bytes, target: bytes) -> bytes:
+def _rename_or_copy(path: bytes, target: bytes) -> bytes:
     """Renames a file to ``target``, or copies it if that is on another file system. Returns ``target``."""
     if os.lstat(path).st_dev == os.lstat(os.path.dirname(target)).st_dev:
         publish(path, target)

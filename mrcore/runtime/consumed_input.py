@@ -17,7 +17,7 @@ def consume_standard_input(inputs: Iterable[Input]) -> None:
 
     See :func:`mrcore.storage.inputs.standard_input.consume`.
     """
-    whole_file = standard_input.name_for_all()
+    whole_file = standard_input.proc_path()
     for source in inputs:
         if source.path == STDIN:  # read like a pipe, from an offset, so source.size covers at most a sample
             standard_input.consume()

@@ -37,15 +37,15 @@ if TYPE_CHECKING:
     from mrcore.engine.skipped_rows import SkipReport
     from mrcore.engine.spec import TaskResult
 
-_MOST = ("merge_passes",)  # combined by maximum rather than by sum
-_OF_ENGINE = ("rows_late", "rows_repeated", "rows_untimed")  # built in, though reported like user counters
+_MAX_COUNTERS = ("merge_passes",)  # combined by maximum rather than by sum
+_ENGINE_COUNTERS = ("rows_late", "rows_repeated", "rows_untimed")  # built in, though reported like user counters
 
 
 def add_counters(total: MutableMapping[str, int], counters: Mapping[str, int]) -> None:
     """Adds counters to a total."""
     for name, value in counters.items():
         previous = total.get(name, 0)
-        total[name] = max(previous, value) if name in _MOST else previous + value
+        total[name] = max(previous, value) if name in _MAX_COUNTERS else previous + value
 
 
 class Counters:
@@ -62,9 +62,9 @@ class Counters:
     """
 
     def __init__(self) -> None:
-        self._found: dict[str, int] = {}
+        self._builtin_counters: dict[str, int] = {}
         # Kept separate, so that a built-in counter is not added to a user counter of the same name, such as "tokens".
-        self._of_functions: dict[str, int] = {}
+        self._user_counters: dict[str, int] = {}
         self.notes: Sequence[str] = ()
         self.left_out: list[SkipReport] = []
         self.memory_peak = 0
@@ -90,7 +90,7 @@ class Counters:
         self._add("map_bytes", sum(result.written for result in maps))
         self._add("combined_records", sum(max(0, result.tokens - result.records_out) for result in maps))
         self._add("spills", sum(result.spills for result in maps))
-        self._add_all(maps, native=native)
+        self._add_common_counters(maps, native=native)
 
     def add_row_maps(self, maps: Sequence[TaskResult]) -> None:
         """Adds the counters of the map tasks of a stage that groups rows in native code."""
@@ -101,11 +101,11 @@ class Counters:
         self._add("map_bytes", sum(result.written for result in maps))
         self._add("spills", sum(result.spills for result in maps))
         self._add("records_skipped", sum(result.skipped for result in maps))
-        self._add_all(maps, native=True)
+        self._add_common_counters(maps, native=True)
 
     def add_own(self, counters: Mapping[str, int]) -> None:
         """Adds counters that the driver collected itself."""
-        add_counters(self._found, counters)
+        add_counters(self._builtin_counters, counters)
 
     def add_reduces(self, parts: Sequence[TaskResult], *, native: bool) -> None:
         """Adds the counters of a stage's reduce tasks."""
@@ -113,30 +113,32 @@ class Counters:
         self._add("merge_passes", max((part.passes for part in parts), default=0))
         self._add("merged_bytes", sum(part.merged_bytes for part in parts))
         self._add("fetched_bytes", sum(part.bytes_in for part in parts))
-        self._add_all(parts, native=native)
+        self._add_common_counters(parts, native=native)
 
     @contextlib.contextmanager
     def only_faults(self) -> Iterator[None]:
         """Discards the built-in counts added within the block, except counts of bad data. User counters are kept."""
-        snapshot = dict(self._found)
+        snapshot = dict(self._builtin_counters)
         yield
-        self._found = snapshot | {name: value for name, value in self._found.items() if name in self._faults and value}
+        self._builtin_counters = snapshot | {
+            name: value for name, value in self._builtin_counters.items() if name in self._faults and value
+        }
 
     def counted(self, records_out: int, bytes_out: int) -> dict[str, int]:
         """Returns the built-in and user counters, together with the given output totals."""
-        return self._found | self._of_functions | {"records_out": records_out, "bytes_out": bytes_out}
+        return self._builtin_counters | self._user_counters | {"records_out": records_out, "bytes_out": bytes_out}
 
     def _add(self, name: str, value: int) -> None:
-        add_counters(self._found, {name: value})
+        add_counters(self._builtin_counters, {name: value})
 
-    def _add_of_function(self, name: str, value: int) -> None:
+    def _add_user_counter(self, name: str, value: int) -> None:
         """Adds to a user-defined counter. The first call also queues ``notes`` for display."""
-        if not self._of_functions:
+        if not self._user_counters:
             for text in self.notes:
                 self.findings.add(Kind("", text), 0, "")
-        self._of_functions[name] = self._of_functions.get(name, 0) + value
+        self._user_counters[name] = self._user_counters.get(name, 0) + value
 
-    def _add_all(self, results: Sequence[TaskResult], *, native: bool) -> None:
+    def _add_common_counters(self, results: Sequence[TaskResult], *, native: bool) -> None:
         """Adds the statistics that map and reduce tasks share: memory, skipped rows, named counters and findings."""
         self.memory_peak = max([self.memory_peak, *(result.memory for result in results)])
         self.left_out += [result.left_out for result in results if result.left_out is not None]
@@ -147,10 +149,10 @@ class Counters:
         self.python_rows.append(0)
         for result in results:
             for name, value in result.counters:
-                if native or name in _OF_ENGINE:
+                if native or name in _ENGINE_COUNTERS:
                     self._add(name, value)
                 else:
-                    self._add_of_function(name, value)
+                    self._add_user_counter(name, value)
             self.findings.merge(result.findings)
             for finding in result.findings:
                 if finding.kind == PYTHON_ROWS:

@@ -62,10 +62,10 @@ class Display:
         self._notes: queue.SimpleQueue[str | threading.Event | None] = queue.SimpleQueue()
         self._stack = contextlib.ExitStack()
         self._thread: threading.Thread | None = None
-        control.add(self._read)
+        control.add(self._on_job_event)
         control.without_threads = self._paused
 
-    def _read(self, event: JobEvent) -> None:
+    def _on_job_event(self, event: JobEvent) -> None:
         """Queues a log message or a redraw for the display thread."""
         if isinstance(event, Noted) and event.kind in ("log", "evicted"):
             self._notes.put(event.text)
@@ -87,7 +87,7 @@ class Display:
             self._bar.end(progress, clock(progress.seconds), has_failed=error[0] is not None)
 
     def _start(self) -> None:
-        thread = threading.Thread(target=self._show, name="mrcore-display", daemon=True)
+        thread = threading.Thread(target=self._display_loop, name="mrcore-display", daemon=True)
         thread.start()
         self._thread = thread
 
@@ -119,7 +119,7 @@ class Display:
         if self.line is not None:
             self.line.close()
 
-    def _show(self) -> None:
+    def _display_loop(self) -> None:
         """Runs the display thread, which redraws periodically and processes the queue.
 
         A queued string is printed, an empty string forces a redraw, an event is set, and None ends the thread.

@@ -105,11 +105,11 @@ def run_ends(
         snapshots.messages = JobRanges(() if earlier is None else earlier.messages)
     uploads = any(sink is not None and sink.is_resumable and sink.is_final for sink in sinks)
     options = _with_skips_of_cuts(graph, options)._replace(uploads=uploads)
-    with control.heeded(), contextlib.ExitStack() as stack:
+    with control.interrupting_store_waits(), contextlib.ExitStack() as stack:
         if any(os.fsencode(path).startswith(b"hf://") for files in graph.inputs for path in files.paths):
-            from mrcore.storage.stores.hub_commits import one_commit
+            from mrcore.storage.stores.hub_commits import commits_pinned
 
-            stack.enter_context(one_commit())
+            stack.enter_context(commits_pinned())
         skipped_file = None
         if options.skipped is not None:
             from mrcore.runtime.sinks.skipped_file import SkippedFile
@@ -124,9 +124,9 @@ def run_ends(
         results = None
         for _ in range(RERUNS_MAX):
             with contextlib.suppress(Rerun):
-                results = _run_ends(graph, options, sinks, control, skipped_sink, snapshots, slots, may_rerun=True)
+                results = _run_job_once(graph, options, sinks, control, skipped_sink, snapshots, slots, may_rerun=True)
                 break
-        results = results or _run_ends(graph, options, sinks, control, skipped_sink, snapshots, slots)
+        results = results or _run_job_once(graph, options, sinks, control, skipped_sink, snapshots, slots)
         if skipped_file is not None:
             skipped_file.write(results[0].skipped)
     return results
@@ -147,7 +147,7 @@ def _with_skips_of_cuts(graph: StageGraph, options: Options) -> Options:
     return options._replace(retries=options.retries.skipping(skipped))
 
 
-def _run_ends(
+def _run_job_once(
     graph: StageGraph,
     options: Options,
     sinks: Sequence[Sink | None],
@@ -172,9 +172,11 @@ def _run_ends(
     with PausedGC():
         sizing = size_graph(graph, options, snapshots, slots)
     if any(sink is not None for sink in (*sinks, skipped_sink)):
-        from mrcore.runtime.sinks.separation import check_apart
+        from mrcore.runtime.sinks.separation import check_no_path_overlap
 
-        check_apart([path for files in graph.inputs for path in files.paths], sizing.inputs, [*sinks, skipped_sink])
+        check_no_path_overlap(
+            [path for files in graph.inputs for path in files.paths], sizing.inputs, [*sinks, skipped_sink]
+        )
     group = SinkGroup(graph.ends, sinks, options.cluster)
 
     def identity() -> Identity:
@@ -188,14 +190,14 @@ def _run_ends(
 
         if (finished := find_finished(group, identity, options.tmp, graph)) is not None:
             ends = len(graph.ends)
-            return _known(graph, options, sizing, finished[:ends], sinks[:ends], control, clock)
+            return _results_of_finished_job(graph, options, sizing, finished[:ends], sinks[:ends], control, clock)
     if word_inputs := _word_inputs(graph, sizing):
         from mrcore.formats.json import json_words
 
         json_words.note_json_inputs(word_inputs)
     control.say(Planned(sizing.input_bytes, sum([stage.kind.phases(stage) for stage in graph.stages])))
     control.check()
-    description = _about(graph, sizing)
+    description = _history_description(graph, sizing)
     with JobScope(description, options, group, sizing.inputs, snapshots, identity, control, graph) as execution:
         steps = StageSteps(graph, options, sizing, sinks, execution, clock)
         # A commit to object stores is recorded before it starts, so that a later run can finish an interrupted one.
@@ -214,9 +216,9 @@ def _run_ends(
                 raise Rerun("an input with an incomplete last line grew: the job reruns without that line") from error
             raise InputError(str(error)) from None
         except MrcoreError as error:
-            from mrcore.runtime.misfits import mark_misfit
+            from mrcore.runtime.misfits import mark_schema_mismatch
 
-            mark_misfit(error, graph, steps.stage, can_rerun=_can_rerun(steps, sinks))
+            mark_schema_mismatch(error, graph, steps.stage, can_rerun=_can_rerun(steps, sinks))
             error._job_id = execution.id if control.record is None else ""
             raise
         # All stages have run. Total the counters and report anomalies in the data.
@@ -324,7 +326,7 @@ def _run_checked(steps: StageSteps) -> list[int]:
         if not isinstance(error, IncompleteLineError):
             steps.execution.check_inputs(after=error)
         if isinstance(error, BadRecordError):
-            raise _located(error, steps.graph, steps.sizing) or error from error
+            raise _locate_decoding_error(error, steps.graph, steps.sizing) or error from error
         raise
     except OSError as error:
         if error.errno in (errno.ENOSPC, errno.EDQUOT):  # from a library that writes files, such as pyarrow
@@ -341,7 +343,7 @@ def _run_stages(steps: StageSteps, runner: StageRunner) -> list[int]:
         sizing = steps.sizing
         module_paths = None if runner.plan_files is None else runner.plan_files.places
         # The task counts of later stages depend on earlier outputs, so assume a large number.
-        tasks_max = runner.tasks(0).tasks_most() if len(graph.stages) == 1 else 1 << 20
+        tasks_max = runner.tasks(0).max_concurrent_tasks() if len(graph.stages) == 1 else 1 << 20
         steps.enter(
             steps.execution.executor(
                 sizing.workers,
@@ -354,7 +356,7 @@ def _run_stages(steps: StageSteps, runner: StageRunner) -> list[int]:
         )
     steps.clock.lap("plan")
     if steps.execution.is_resumed:
-        steps.read = _read_later(steps)
+        steps.read = _needed_stages(steps)
     part_counts = []
     for index in range(len(graph.stages)):
         # Stages that only write intermediate files are not counted. Like the reports of corpus steps, the counters
@@ -362,7 +364,7 @@ def _run_stages(steps: StageSteps, runner: StageRunner) -> list[int]:
         counting = steps.counters.only_faults() if index < graph.writers else contextlib.nullcontext()
         with steps.running(index), counting:
             part_counts.append(runner.run(index))
-        steps.left.let_go(index)
+        steps.left.release_finished(index)
     for delivery in steps.deliveries.values():
         delivery.finish()
     return part_counts
@@ -378,7 +380,7 @@ def _enter_cluster(steps: StageSteps) -> None:
     steps.enter(executor)
 
 
-def _read_later(steps: StageSteps) -> set[int]:
+def _needed_stages(steps: StageSteps) -> set[int]:
     """Returns the stages whose output a resumed run needs: the end stages, and the inputs of unfinished stages."""
     stages = steps.graph.stages
     needed = set(steps.graph.ends)
@@ -406,7 +408,7 @@ def _can_rerun(steps: StageSteps, sinks: Sequence[Sink | None]) -> bool:
     return True
 
 
-def _about(graph: StageGraph, sizing: Sizing) -> dict[str, object]:
+def _history_description(graph: StageGraph, sizing: Sizing) -> dict[str, object]:
     """Returns the description of a job that is stored in the job history."""
     return describe(graph) | {
         "inputs": len(sizing.inputs),
@@ -416,7 +418,7 @@ def _about(graph: StageGraph, sizing: Sizing) -> dict[str, object]:
     }
 
 
-def _known(
+def _results_of_finished_job(
     graph: StageGraph,
     options: Options,
     sizing: Sizing,
@@ -431,7 +433,7 @@ def _known(
     missing_sinks = [sink for sink, output in zip(sinks, finished, strict=True) if output is None]
     recomputed: list[JobResult] = []
     if missing_ends:
-        recomputed = list(_run_ends(graph.only(missing_ends), options, missing_sinks, control, None, Snapshots()))
+        recomputed = list(_run_job_once(graph.only(missing_ends), options, missing_sinks, control, None, Snapshots()))
     results: list[JobResult] = []
     for end, output in zip(graph.ends, finished, strict=True):
         if output is None:
@@ -483,7 +485,7 @@ def _inputs_of(graph: StageGraph, sizing: Sizing) -> list[Found]:
     return list(job_inputs)
 
 
-def _located(error: BadRecordError, graph: StageGraph, sizing: Sizing) -> BadRecordError | None:
+def _locate_decoding_error(error: BadRecordError, graph: StageGraph, sizing: Sizing) -> BadRecordError | None:
     """Returns a version of a native text decoding error that names the file and byte offset, or else None."""
     from mrcore.engine.functions.native_lines import OTHER_ENCODING
 

@@ -55,7 +55,7 @@ def find_finished(
         OutputExistsError: the output comes from another job or was modified, or one of several outputs is missing.
         CorruptionError: the ``_identity`` file is corrupt.
     """
-    main = None if sinks.main is None else _find(sinks.main, identity, graph)
+    main = None if sinks.main is None else _find_finished_output(sinks.main, identity, graph)
     if sinks.main is None or main is None:  # the main sink commits last, so the job is unfinished without it
         return None
     outputs = list[Finished | None]()
@@ -66,7 +66,7 @@ def find_finished(
         elif sink is None:
             output = None
         else:
-            output = _find(sink, identity, graph)
+            output = _find_finished_output(sink, identity, graph)
         if output is None and sink is not None and sink.is_resumable:
             raise cannot_resume(
                 sinks.main.path or b"",
@@ -92,7 +92,7 @@ def find_finished(
     return None
 
 
-def _find(sink: Sink, identity: Callable[[], Identity], graph: StageGraph) -> Finished | None:
+def _find_finished_output(sink: Sink, identity: Callable[[], Identity], graph: StageGraph) -> Finished | None:
     """Returns a sink's complete output from an earlier run of this job, or None if it has no complete output.
 
     Raises:
@@ -115,8 +115,8 @@ def _find(sink: Sink, identity: Callable[[], Identity], graph: StageGraph) -> Fi
     if recorded is None:
         raise cannot_resume(sink.path, "it is complete, but has no record of its inputs", sink.spelling.overwrite)
     check_not_narrower(recorded, graph, sink.path)
-    recorded = _undivided(recorded)
-    current = _undivided(identity())
+    recorded = _without_split_size(recorded)
+    current = _without_split_size(identity())
     old_version = upgraded_from(recorded, current)
     # After an upgrade the output may be replaced, so everything must match except the code and input files that are now
     # skipped.
@@ -134,7 +134,7 @@ def _find(sink: Sink, identity: Callable[[], Identity], graph: StageGraph) -> Fi
     return Finished(sink.path, parts, recorded.counters, old_version if is_outdated else "")
 
 
-def _undivided(identity: Identity) -> Identity:
+def _without_split_size(identity: Identity) -> Identity:
     """Returns the identity without the size of splits, because mrcore writes the same bytes for any size."""
     job = {name: value for name, value in identity.job.items() if name != "split"}
     return msgspec.structs.replace(identity, job=job)

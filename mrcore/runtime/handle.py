@@ -70,7 +70,7 @@ class JobHandle(Generic[R]):
     def __init__(self, work: Callable[[JobControl], R]) -> None:
         self.status = "running"
         self.history: list[JobEvent] = []
-        self.control = JobControl(self._keep)
+        self.control = JobControl(self._record_event)
         self._work: Callable[[JobControl], R] | None = work
         self._result: R | None = None
         self._error: BaseException | None = None
@@ -113,7 +113,7 @@ class JobHandle(Generic[R]):
         """Runs the job in a thread of its own. Without this call, :meth:`wait` runs the job in the calling thread."""
         from mrcore.engine.udf.interpreter_settings import with_decimal_context
 
-        self._thread = threading.Thread(target=with_decimal_context(self._run_apart), name="mrcore-job")
+        self._thread = threading.Thread(target=with_decimal_context(self._run_in_background), name="mrcore-job")
         self._thread.start()
         return self
 
@@ -200,7 +200,7 @@ class JobHandle(Generic[R]):
                 raise
             yield batch[0]
 
-    def _keep(self, event: JobEvent) -> None:
+    def _record_event(self, event: JobEvent) -> None:
         """Adds an event to the bounded history, and forwards it to all callers of :meth:`events`."""
         if not isinstance(event, Consumed) and (len(self.history) < EVENTS_KEPT or isinstance(event, Ended)):
             self.history.append(event)
@@ -229,7 +229,7 @@ class JobHandle(Generic[R]):
         self.control.say(Ended(status, error))
         self._done.set()
 
-    def _run_apart(self) -> None:
+    def _run_in_background(self) -> None:
         """Runs the job on its own thread, and reports an error that no call of :meth:`wait` can raise any more."""
         try:
             self._run()

@@ -58,8 +58,9 @@ older run is then reused.
 """
 ROWS_REVISION = 4
 """The revision of the task outputs of stages with rows. It was 0 in mrcore 0.9.0, 1 in 0.10.0, and 3 in 0.11.0."""
-_FIRST_REUSED = (0, 9)  # the digests of earlier releases have no revisions
-_FIELDS_SHOWN: dict[type, int] = {Lines: 5}  # the field count in 0.9.0 of each struct that has gained fields since
+_OLDEST_REUSABLE_RELEASE = (0, 9)  # the digests of earlier releases have no revisions
+# The field count in 0.9.0 of each struct that has gained fields since.
+_ORIGINAL_FIELD_COUNTS: dict[type, int] = {Lines: 5}
 
 
 class InputState(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -131,7 +132,7 @@ def identity_of(graph: StageGraph, options: Options, inputs: Sequence[Input], sl
     return Identity(
         __version__,
         python,
-        _plain(description),
+        _normalize_for_storage(description),
         digests,
         states,
         slots=slots,
@@ -164,13 +165,13 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
     for index, stage in enumerate(graph.stages):
         identity = stage.kind.identity(graph, index)
         exchange = stage.exchange and (stage.exchange.by, stage.exchange.partitions)
-        parts = [f"({exchange!r}, {_text_of(stage.emit)}, {stage.ordered!r})"]
+        parts = [f"({exchange!r}, {_stable_repr(stage.emit)}, {stage.ordered!r})"]
         revisions = TEXT_REVISION, ROWS_REVISION if identity.has_rows else 0
         if any(revisions):
             parts.append(f"revisions {revisions}")
         parts += identity.choices
         for source in stage.sources:
-            parts += _texts_of_scan(source.read, digests)
+            parts += _scan_digest_parts(source.read, digests)
             parts += [digests[side.stage] for side in source.sides]
             if source.files_of is not None:
                 first_path = repr(source.read.paths[0]) if isinstance(source.read, Files) else ""
@@ -180,16 +181,16 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
     return tuple(digests)
 
 
-def _texts_of_scan(read: Scan, digests: Sequence[str]) -> list[str]:
+def _scan_digest_parts(read: Scan, digests: Sequence[str]) -> list[str]:
     """Returns the strings that represent a scan in a stage digest, without the paths of input files.
 
     Args:
         digests: the digests of the earlier stages.
     """
     if isinstance(read, Text):
-        return [repr((read.keys, read.encoding, read.raw, read.form, read.column)), *_texts_of_messages(read)]
+        return [repr((read.keys, read.encoding, read.raw, read.form, read.column)), *_message_digest_parts(read)]
     if isinstance(read, Rows):
-        return [repr((read.form, read.columns, read.raw, read.sample)), *_texts_of_messages(read)]
+        return [repr((read.form, read.columns, read.raw, read.sample)), *_message_digest_parts(read)]
     if isinstance(read, Stored):
         return [repr(file_check(part.path)) for part in read.parts]
     if isinstance(read, MaterializedRows):
@@ -201,7 +202,7 @@ def _texts_of_scan(read: Scan, digests: Sequence[str]) -> list[str]:
     return [fingerprint_of(read.items)]
 
 
-def _texts_of_messages(read: Text | Rows) -> list[str]:
+def _message_digest_parts(read: Text | Rows) -> list[str]:
     """Returns the strings that represent a scan's message decoding in a stage digest; empty for a file scan."""
     if (messages := messages_of(read.paths)) is None:
         return []
@@ -215,7 +216,7 @@ def _texts_of_messages(read: Text | Rows) -> list[str]:
     return [repr((name, rules.metadata, *options)), fingerprint_of(decode) if has_user_decoder else ""]
 
 
-def _text_of(value: object) -> str:
+def _stable_repr(value: object) -> str:
     """Returns a repr of ``value`` that is stable across releases.
 
     Struct fields added after mrcore 0.9.0 are omitted while they have their default values.
@@ -224,9 +225,9 @@ def _text_of(value: object) -> str:
         return repr(value)
     names = value.__struct_fields__
     defaults = dict(zip(reversed(names), reversed(value.__struct_defaults__), strict=False))
-    added_fields = names[_FIELDS_SHOWN.get(type(value), len(names)) :]
+    added_fields = names[_ORIGINAL_FIELD_COUNTS.get(type(value), len(names)) :]
     fields = [name for name in names if name not in added_fields or getattr(value, name) != defaults[name]]
-    return f"{type(value).__name__}({', '.join([f'{name}={_text_of(getattr(value, name))}' for name in fields])})"
+    return f"{type(value).__name__}({', '.join([f'{name}={_stable_repr(getattr(value, name))}' for name in fields])})"
 
 
 def input_states(inputs: Sequence[Input]) -> tuple[InputState, ...]:
@@ -287,7 +288,7 @@ def kept_stages(old: Identity, new: Identity) -> set[int]:
     """Returns the indexes of the stages whose work can be reused, because their code and inputs are unchanged."""
     if upgraded_from(old, new):
         release = tuple([int(number) for number in re.findall(r"\d{1,9}", old.version)])
-        if release < _FIRST_REUSED or (old.python, old.job, old.inputs) != (new.python, new.job, new.inputs):
+        if release < _OLDEST_REUSABLE_RELEASE or (old.python, old.job, old.inputs) != (new.python, new.job, new.inputs):
             return set()
         if not all(_is_plain(state.path) for state in new.inputs):
             return set()
@@ -361,13 +362,13 @@ def _changed_job(old: dict[str, Any], new: dict[str, Any]) -> str | None:
         subject = {"verb": "the job", "name": "the job", "n": "-n"}.get(name, f"--{name.replace('_', '-')}")
         if name in ("digest", "digests"):
             return f"the model, list or tokenizer of {new.get('verb')} changed"
-        old_value = _value(name, old_value)
-        new_value = _value(name, new_value)
+        old_value = _format_option_value(name, old_value)
+        new_value = _format_option_value(name, new_value)
         return f"{subject} changed" if old_value == new_value else f"{subject} is {new_value}, was {old_value}"
     return None
 
 
-def _value(name: str, value: Any) -> str:
+def _format_option_value(name: str, value: Any) -> str:
     """Formats an option's value for a message: as the user would write it, and truncated if it is long."""
     if value is None or value is False:
         return "not given"
@@ -393,7 +394,7 @@ def _changed_inputs(old: tuple[InputState, ...], new: tuple[InputState, ...]) ->
     for old_state, new_state in zip(old, new, strict=False):
         if old_state.path == new_state.path:
             if old_state != new_state:
-                return f"input changed: {shown(new_state.path)}: {_change(old_state, new_state)}"
+                return f"input changed: {shown(new_state.path)}: {_describe_input_change(old_state, new_state)}"
         elif new_state.path not in old_paths:
             return f"input was added: {shown(new_state.path)}"
         elif old_state.path not in new_paths:
@@ -425,7 +426,7 @@ def _changed_partitions(old: tuple[PartitionState, ...], new: tuple[PartitionSta
     )
 
 
-def _change(old: InputState, new: InputState) -> str:
+def _describe_input_change(old: InputState, new: InputState) -> str:
     """Describes how an input file changed, given two states that differ."""
     if old.size != new.size:
         return f"its size is {new.size}, was {old.size}"
@@ -434,12 +435,12 @@ def _change(old: InputState, new: InputState) -> str:
     return "it was modified" if old.mtime_ns != new.mtime_ns else "it was replaced by another file"
 
 
-def _plain(value: object) -> Any:
+def _normalize_for_storage(value: object) -> Any:
     """Returns ``value`` in the form that it has after being serialized and read back."""
     if isinstance(value, Mapping):
-        return {plain_text(name): _plain(part) for name, part in value.items()}
+        return {plain_text(name): _normalize_for_storage(part) for name, part in value.items()}
     if isinstance(value, list | tuple):
-        return [_plain(part) for part in value]
+        return [_normalize_for_storage(part) for part in value]
     return plain_text(value) if isinstance(value, str) else value
 
 

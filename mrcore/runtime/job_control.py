@@ -93,7 +93,7 @@ class JobControl(Watcher):
         self._stop = self._stop or error
 
     @contextlib.contextmanager
-    def heeded(self) -> Iterator[None]:
+    def interrupting_store_waits(self) -> Iterator[None]:
         """Returns a context in which a stop request also interrupts this thread's waits for object stores."""
         stop_checks[threading.get_ident()] = self.check
         try:

@@ -34,9 +34,9 @@ from mrcore.runtime.consumed_input import consume_standard_input
 from mrcore.runtime.sinks.group import resumable
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.runtime.step_numbers import KeptSteps
-from mrcore.runtime.trace.context import names_collector
+from mrcore.runtime.trace.context import is_collector_configured
 from mrcore.storage.inputs.remote_files import find_remote
-from mrcore.storage.intermediate.budget import RAISE, DiskBudget
+from mrcore.storage.intermediate.budget import TMP_LIMIT_REMEDY, DiskBudget
 from mrcore.storage.intermediate.workdir import MEMORY_BYTES_MAX, choose_tmp, default_tmp, temporary
 from mrcore.version import __version__
 
@@ -64,7 +64,7 @@ if TYPE_CHECKING:
 
 _IDENTITY = "identity"
 # The minimum and the preferred stack size of threads that run tasks. Compressors keep their tables on the stack.
-_STACK_LEAST = 1 << 20
+_STACK_BYTES_MIN = 1 << 20
 _STACK_BYTES = 8 << 20
 
 
@@ -119,11 +119,11 @@ class JobScope:
         self._engine_stack = contextlib.ExitStack()  # the workers on Dask or Ray, and their executor
         self._record: JobRecord | None = None
         self._history: HistoryWriter | None = None
-        self._kept: KeptSteps | None = None  # the steps of the earlier run that this run reuses
+        self._reused_steps: KeptSteps | None = None  # the steps of the earlier run that this run reuses
         self._has_run = False  # whether this run has had worker processes
         self._durable = False
         self._proofs: list[object] = []  # the coordinators' signed receipts for the job's steps
-        self._replaced = ""  # the name of the cluster job whose work directory this run has replaced
+        self._replaced_job_name = ""  # the name of the cluster job whose work directory this run has replaced
         self.work: WorkDir
         self.disk: DiskBudget
 
@@ -135,7 +135,7 @@ class JobScope:
     @property
     def has_earlier_plan(self) -> bool:
         """Whether this run resumes an earlier run that had already planned its tasks."""
-        return self._kept is not None
+        return self._reused_steps is not None
 
     @property
     def is_resumable(self) -> bool:
@@ -202,7 +202,7 @@ class JobScope:
 
     def _open(self) -> None:
         """Opens the sinks, the work directory and the disk budget, and loads the earlier run's work if resuming."""
-        if (stack_bytes := make_stack(_STACK_LEAST, _STACK_BYTES)) < _STACK_LEAST:
+        if (stack_bytes := make_stack(_STACK_BYTES_MIN, _STACK_BYTES)) < _STACK_BYTES_MIN:
             raise MrcoreError(
                 f"not enough stack: only {stack_bytes:,} bytes are available: raise the limit (ulimit -s "
                 f"{_STACK_BYTES >> 10})"
@@ -213,16 +213,16 @@ class JobScope:
         with contextlib.ExitStack() as stack:
             stack.push(self._end_record)
             if (ranges := self._snapshots.messages) is not None:
-                from mrcore.engine.scan.job_sources import sources_here
+                from mrcore.engine.scan.job_sources import use_local_sources
 
-                stack.enter_context(sources_here(ranges.for_tasks()))
+                stack.enter_context(use_local_sources(ranges.for_tasks()))
             if main is None:
                 self.work = stack.enter_context(temporary(self.tmp))
             else:
                 stack.push(self._abandon_sinks)  # runs after the work directory is removed
-                earlier_job_name = self._left_on_cluster()
+                earlier_job_name = self._earlier_cluster_job_name()
                 self.work = sinks.open(self.tmp, stack)
-                self._replaced = "" if sinks.resumed else earlier_job_name
+                self._replaced_job_name = "" if sinks.resumed else earlier_job_name
                 self._durable = sinks.resumed  # an error before this run begins must not remove the earlier work
             stack.push(self._keep_work)
             if sinks.is_resumable:  # before tasks run: functions in this process may change their globals
@@ -247,14 +247,14 @@ class JobScope:
         # store.
         if self._sinks.is_resumable:
             self.tmp = default_tmp() if requested_tmp is None else requested_tmp
-            return limit, RAISE
+            return limit, TMP_LIMIT_REMEDY
         small = sum(source.bytes for source in self._inputs) <= SMALL_INPUT
         self.tmp, in_memory = choose_tmp(requested_tmp, small=small, option=option)
         if not in_memory or (limit is not None and limit <= MEMORY_BYTES_MAX):
-            return limit, RAISE
+            return limit, TMP_LIMIT_REMEDY
         return MEMORY_BYTES_MAX, f"{shown(default_tmp())} is not writable: choose another location with {option}"
 
-    def _left_on_cluster(self) -> str:
+    def _earlier_cluster_job_name(self) -> str:
         """Returns the name of the job that an earlier run left on the cluster; empty if there is none."""
         if not isinstance(self._options.cluster, ClusterPlace) or (main := resumable(self._sinks.main)) is None:
             return ""
@@ -297,10 +297,10 @@ class JobScope:
         if upgraded_from(earlier, self._identity):
             note(f"{shown(self._output)}: {upgrade_note(earlier, self._identity, reused_stages)}")
         self.has_whole_parts = earlier.whole_parts
-        self._kept = KeptSteps(reused_stages, len(earlier.stages), len(self._identity.stages))
-        self.work.keep_steps(self._kept)
+        self._reused_steps = KeptSteps(reused_stages, len(earlier.stages), len(self._identity.stages))
+        self.work.keep_steps(self._reused_steps)
         if self.journal is not None and not len(reused_stages) == len(earlier.stages) == len(self._identity.stages):
-            self.journal.keep_steps(self._kept)
+            self.journal.keep_steps(self._reused_steps)
         if self.journal is not None and self.stores[0].is_restored:
             uploaded_tasks = {(task.plan, task.result.task) for task in self.journal.earlier.tasks if task.receipt}
             source = (
@@ -337,13 +337,13 @@ class JobScope:
 
             if self.control.record is not None:
                 self.begin_record(0)
-                self.control.add(lambda event: self._look_after_record())
+                self.control.add(lambda event: self._poll_history_record())
             return self._stack.enter_context(
                 Inline(
                     self.work.path,
                     self.disk,
                     skip_bad=options.retries.skip_bad,
-                    trace=self._follow(),
+                    trace=self._start_event_writer(),
                     attachments=options.attachments,
                 )
             )
@@ -363,7 +363,7 @@ class JobScope:
         with PausedGC():
             from mrcore.executors.local.executor import LocalExecutor
 
-        job_files = self._place(workers, streams=streams)
+        job_files = self._prepare_job_files(workers, streams=streams)
         task = options.task
         return self._stack.enter_context(
             LocalExecutor(
@@ -411,7 +411,7 @@ class JobScope:
         if target_cluster.proves and self._snapshots.messages is not None:
             problem = "a cluster with Byzantine fault-tolerant coordinators cannot run a job on a source of messages"
             raise UsageError(f"{problem}: write the messages to files first, with another executor")
-        job_files = self._place(0, streams=False)
+        job_files = self._prepare_job_files(0, streams=False)
         task = self._options.task
         executor = ClusterExecutor(
             target_cluster,
@@ -432,11 +432,11 @@ class JobScope:
         if self.journal is not None:
             self.journal.lease.on_lost = self.control.stop
         self._proofs = executor.proofs
-        if self._replaced:
+        if self._replaced_job_name:
             from mrcore.distributed.driver.opening import end_job
 
-            end_job(target_cluster, self._replaced)
-            self._replaced = ""
+            end_job(target_cluster, self._replaced_job_name)
+            self._replaced_job_name = ""
         return open_executor
 
     def _foreign_executor(self, engine: EnginePlace) -> ClusterExecutor:
@@ -449,8 +449,14 @@ class JobScope:
         writes_to_store = is_url(self._output)
         handover = None if self._identity is None else handover_of(self.work.path, is_of_store=writes_to_store)
         stack = self._stack.enter_context(self._engine_stack)
-        cluster = stack.enter_context(ForeignCluster(pool_of(engine), self.tmp, handover, self._is_kept))
-        executor_args = cluster, self._place(0, streams=False), self._options.retries, self._history, self._options.task
+        cluster = stack.enter_context(ForeignCluster(pool_of(engine), self.tmp, handover, self._should_keep_work))
+        executor_args = (
+            cluster,
+            self._prepare_job_files(0, streams=False),
+            self._options.retries,
+            self._history,
+            self._options.task,
+        )
         if self._identity is None:
             return stack.enter_context(ForeignExecutor(*executor_args))
         if self.journal is not None:
@@ -463,7 +469,7 @@ class JobScope:
         """Stops the Dask or Ray workers and drops their outputs. Call it once no run needs a task any more."""
         self._engine_stack.close()
 
-    def _place(self, workers: int, *, streams: bool) -> JobFiles:
+    def _prepare_job_files(self, workers: int, *, streams: bool) -> JobFiles:
         """Writes the job's identity, begins its history record, and returns the file locations for an executor.
 
         The files are durable if the job can be resumed.
@@ -478,7 +484,15 @@ class JobScope:
         adopt = functools.partial(self._sinks.adopt, 1 if self._identity is None else len(self._identity.stages))
         attachments = self._attachments
         return JobFiles(
-            self.work.path, self.tmp, self.disk, is_durable, adopt, self._kept, attachments, self._urls, self._is_kept
+            self.work.path,
+            self.tmp,
+            self.disk,
+            is_durable,
+            adopt,
+            self._reused_steps,
+            attachments,
+            self._urls,
+            self._should_keep_work,
         )
 
     def record_slots(self, slots: int) -> None:
@@ -505,21 +519,21 @@ class JobScope:
         if self._has_run:
             return
         self._has_run = True
-        fields = self._told(workers)
+        fields = self._history_fields(workers)
         service_record = self.control.record
-        self._record = JobRecord.begin(fields) if service_record is None else service_record.tell(fields)
+        self._record = JobRecord.begin(fields) if service_record is None else service_record.add_metadata(fields)
         if self._record is not None:
             self.control.job_id = self._record.id
             self.control.log_file = self._record.log_file
-        self._follow()
+        self._start_event_writer()
 
-    def _follow(self) -> Trace | None:
+    def _start_event_writer(self) -> Trace | None:
         """Starts writing the job's events if it has a history record or a trace collector is configured.
 
         Returns:
             The job's trace context, or None if no events are written.
         """
-        if self._history is None and (self._record is not None or names_collector()):
+        if self._history is None and (self._record is not None or is_collector_configured()):
             from mrcore.runtime.progress.history_writer import HistoryWriter
 
             self._history = HistoryWriter(self._record, self.control.meter, self.control.lock)
@@ -532,7 +546,7 @@ class JobScope:
             with self.control.lock:
                 self._history.end(error)
 
-    def _look_after_record(self) -> None:
+    def _poll_history_record(self) -> None:
         """Writes progress and checks for cancellation, which the inline executor does not do by itself."""
         if self._history is not None:
             self._history.tick()
@@ -593,12 +607,12 @@ class JobScope:
             from mrcore.net.process_clock import process_clock
 
             self._history.tick()  # the progress of a short job is written only here
-            self._record.say("counters", at=process_clock().stamp(), counters=dict(counters))
+            self._record.log_event("counters", at=process_clock().stamp(), counters=dict(counters))
             self._end_events(None)
             extra_fields = {"translation": dict(translation)} if translation else {}
             self._record.end("succeeded", "", counters=dict(counters), **extra_fields)
 
-    def _told(self, workers: int) -> dict[str, object]:
+    def _history_fields(self, workers: int) -> dict[str, object]:
         """Returns the fields with which the job's history record begins: command, executor, output and plan."""
         from mrcore.runtime.progress.recorded_plan import recorded_plan
 
@@ -613,7 +627,7 @@ class JobScope:
         return {
             **self._about,
             "argv": [without_secrets(word) for word in self.control.command or sys.argv],
-            "cwd": _directory(),
+            "cwd": _current_directory(),
             "pid": os.getpid(),
             **executor_fields,
             "output": None if main is None or main.path is None else os.fsdecode(main.path),
@@ -641,7 +655,7 @@ class JobScope:
         """
         if kind is None:
             return
-        if not self._is_kept(kind):
+        if not self._should_keep_work(kind):
             self._sinks.undo()
         elif isinstance(error, DiskFullError) and not self._sinks.is_half_committed:
             from mrcore.runtime.kept_work import describe_kept
@@ -661,7 +675,7 @@ class JobScope:
                 assert self._sinks.main is not None
                 error.args = (f"{error}; then continue the job with {self._sinks.main.spelling.resume}",)
 
-    def _is_kept(self, kind: type[BaseException]) -> bool:
+    def _should_keep_work(self, kind: type[BaseException]) -> bool:
         """Whether to keep the work for a later run after an exception of type ``kind``.
 
         The work is kept after an interruption, but not if this run started and then failed. An object store outage is
@@ -695,7 +709,7 @@ def earlier_identity(sinks: SinkGroup, options: Options) -> Identity | None:
         return None
 
 
-def _directory() -> str:
+def _current_directory() -> str:
     """Returns the current directory; empty if it was removed."""
     try:
         return os.getcwd()

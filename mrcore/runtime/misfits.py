@@ -18,17 +18,19 @@ if TYPE_CHECKING:
     from mrcore.errors import MrcoreError
     from mrcore.plan.physical.stages import StageGraph
 
-_OTHER_TYPE = (
+_TYPE_MISMATCH_PATTERN = (
     r"(?:not a \w+ of type|a number (?:that does not fit|with a plus sign)|a value that is not of type"
     r"|an integer with more digits)"
 )
 _NEW_KEY = "ValueError: a row has a key that is not a column"
-_OTHER_ELEMENT = "an element that does not fit type"
-_OWN_FUNCTIONS = [f"mrcore.engine.functions.{name}" for name in ("known_columns", "other_keys", "row_functions")]
+_ELEMENT_MISMATCH_TEXT = "an element that does not fit type"
+_BUILTIN_FUNCTION_MODULES = [
+    f"mrcore.engine.functions.{name}" for name in ("known_columns", "other_keys", "row_functions")
+]
 """The modules whose functions are planned like user functions but run no user code."""
 
 
-def mark_misfit(error: MrcoreError, graph: StageGraph, failed_stage: int, *, can_rerun: bool) -> None:
+def mark_schema_mismatch(error: MrcoreError, graph: StageGraph, failed_stage: int, *, can_rerun: bool) -> None:
     """Records on a job's error whether the job may be rerun with types inferred from all rows.
 
     If such types may help, also appends the option that requests them to the message.
@@ -37,19 +39,19 @@ def mark_misfit(error: MrcoreError, graph: StageGraph, failed_stage: int, *, can
         can_rerun: whether all input can be read again and no row has been delivered.
     """
     message = str(error)
-    is_mismatch = any(_is_misfit(message, read) for read in graph.inputs if isinstance(read, Rows))
+    is_mismatch = any(_is_schema_mismatch(message, read) for read in graph.inputs if isinstance(read, Rows))
     error._may_widen = is_mismatch and can_rerun and not _may_have_called_user(message, graph, failed_stage)
     if is_mismatch:
         error.args = (f"{message}; {INFER_ALL}",)
 
 
-def _is_misfit(message: str, read: Rows) -> bool:
+def _is_schema_mismatch(message: str, read: Rows) -> bool:
     """Whether an error message reports a value that does not fit the schema inferred from a sample of the scan."""
     if not options_of(read.paths).is_sampled or read.cut:
         return False
-    if isinstance(read.form, JsonLines) and (message.startswith(_NEW_KEY) or _OTHER_ELEMENT in message):
+    if isinstance(read.form, JsonLines) and (message.startswith(_NEW_KEY) or _ELEMENT_MISMATCH_TEXT in message):
         return True
-    if not re.match(_OTHER_TYPE, message):
+    if not re.match(_TYPE_MISMATCH_PATTERN, message):
         return False
     # The reader's errors name a row and the scanned column. An error without a row comes from an expression on a
     # numeric column with missing-value markers, and may use a different name for the column.
@@ -75,6 +77,6 @@ def _may_have_called_user(message: str, graph: StageGraph, failed_stage: int) ->
 
 
 def _calls_user(operator: Operator) -> bool:
-    if isinstance(operator, PythonFunction) and type(operator.function.value).__module__ in _OWN_FUNCTIONS:
+    if isinstance(operator, PythonFunction) and type(operator.function.value).__module__ in _BUILTIN_FUNCTION_MODULES:
         return False
     return operator.calls_user

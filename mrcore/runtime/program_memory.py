@@ -17,9 +17,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-LEAST = 64 * config.MIB  # a job without an explicit budget waits for other jobs until it is offered this much
+OFFER_BYTES_MIN = 64 * config.MIB  # a job without an explicit budget waits for other jobs until it is offered this much
 # How often a waiting job checks whether it was stopped.
-LOOK_S = 0.25
+STOP_POLL_INTERVAL_S = 0.25
 
 
 class ProgramMemory:
@@ -27,7 +27,7 @@ class ProgramMemory:
 
     def __init__(self) -> None:
         self._condition = threading.Condition()
-        self._lent: list[int] = []
+        self._reservations: list[int] = []
         self._total = 0
         # Marks the threads that are running a job. A nested job started by such a thread must not wait for memory: that
         # would deadlock, because the outer job waits for the nested one.
@@ -43,33 +43,33 @@ class ProgramMemory:
         """
         is_nested = getattr(self._thread, "at_work", False)
         with self._condition:
-            min_bytes = LEAST if requested_bytes is None else 0
+            min_bytes = OFFER_BYTES_MIN if requested_bytes is None else 0
             while not self._fits(budget := self._offer(requested_bytes), min_bytes, is_nested=is_nested):
-                self._condition.wait(LOOK_S)
+                self._condition.wait(STOP_POLL_INTERVAL_S)
                 check()
-            self._lent.append(budget)
+            self._reservations.append(budget)
         self._thread.at_work = True
         try:
             yield budget
         finally:
             self._thread.at_work = is_nested
             with self._condition:
-                self._lent.remove(budget)
+                self._reservations.remove(budget)
                 self._condition.notify_all()
 
     def _offer(self, requested_bytes: int | None) -> int:
         """Returns the budget that a new job would get now. If no job is running, first recomputes the pool size."""
-        if not self._lent:
+        if not self._reservations:
             available = resources.available_memory()
             self._total = available * 3 // 4
             return available // 2 if requested_bytes is None else requested_bytes
-        return max(0, self._total - sum(self._lent)) // 2 if requested_bytes is None else requested_bytes
+        return max(0, self._total - sum(self._reservations)) // 2 if requested_bytes is None else requested_bytes
 
     def _fits(self, budget: int, min_bytes: int, *, is_nested: bool) -> bool:
         """Whether a job can start now with ``budget`` bytes. A job that is alone or nested always can."""
-        if not self._lent or is_nested:
+        if not self._reservations or is_nested:
             return True
-        return min_bytes <= budget <= self._total - sum(self._lent)
+        return min_bytes <= budget <= self._total - sum(self._reservations)
 
 
 PROGRAM_MEMORY = ProgramMemory()

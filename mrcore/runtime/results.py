@@ -18,7 +18,7 @@ from mrcore.formats.row_form import Columnar, JsonLines, RowForm, file_format
 from mrcore.plan.physical.outputs import Records, TokenShards
 from mrcore.storage.inputs.remote_files import dataset_of, local_copy
 
-BYTES_AT_ONCE = 1 << 18  # the bytes of output that are read and parsed at a time
+READ_BACK_BLOCK_BYTES = 1 << 18  # the bytes of output that are read and parsed at a time
 _USE_READ = "read() yields the output, as in dict(result.read()), and outputs has its paths"
 
 TYPE_CHECKING = False
@@ -228,7 +228,7 @@ def _read_token_ids(shards: TokenShards, path: str) -> Iterator[int]:
     if not path.endswith(shards.ending):
         return
     with open(path, "rb") as file:
-        while block := file.read(BYTES_AT_ONCE):
+        while block := file.read(READ_BACK_BLOCK_BYTES):
             yield from array.array(shards.typecode, block)
 
 
@@ -306,7 +306,7 @@ def _read_native(stage: Stage, path: str) -> Iterator[Any]:
         assert stage.parser is not None
         parse = parser_of(stage.parser)
     with open(path, "rb") as file:
-        while lines := file.readlines(BYTES_AT_ONCE):
+        while lines := file.readlines(READ_BACK_BLOCK_BYTES):
             try:
                 yield from read_lines(parse, lines)
             except BadRecordError as error:

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from mrcore.base.config import MIB
 from mrcore.errors import MrcoreError, UsageError, shown
 from mrcore.formats.discovery.inputs import Input, find_inputs
-from mrcore.formats.discovery.paths import HELD, PIPE_COPY, like
+from mrcore.formats.discovery.paths import HELD, PIPE_COPY, with_options_of
 from mrcore.formats.discovery.spool import Spool, name_of
 from mrcore.plan.physical.scans import Documents, Files, Text
 from mrcore.plan.physical.stages import Source
@@ -79,7 +79,7 @@ def _with_corpus_copies(graph: StageGraph, options: Options, control: JobControl
         if not isinstance(source.read, Documents) or source.files_of is not None:
             return source
         paths = [copy_pipe(path) if _is_pipe(path) else path for path in source.read.paths]
-        return replace(source, read=replace(source.read, paths=like(source.read.paths, paths)))
+        return replace(source, read=replace(source.read, paths=with_options_of(source.read.paths, paths)))
 
     with temporary(os.path.abspath(choose_tmp(options.tmp, small=False, option="--tmp (tmp=)")[0])) as temp_dir:
         try:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from mrcore.storage.intermediate.workdir import WorkDir
 
-_NOT_RESUMED = 100  # steps whose index k within their stage is at least this are never reused
+_REUSABLE_STEPS_MAX = 100  # steps whose index k within their stage is at least this are never reused
 _DIGITS_MAX = 6
 
 
@@ -51,7 +51,7 @@ class StepNumbers:
 
         If ``is_resumed`` is false, later runs never reuse the step.
         """
-        step_index = len(self.of(stage)) + (0 if is_resumed else _NOT_RESUMED)
+        step_index = len(self.of(stage)) + (0 if is_resumed else _REUSABLE_STEPS_MAX)
         number = self._count if self._work is None else stage + step_index * self._stages
         self._numbers.setdefault(stage, []).append(number)
         self._count += 1
@@ -60,7 +60,7 @@ class StepNumbers:
     def spare(self) -> int:
         """Returns a new number for a step that belongs to no stage, and that no later run reuses."""
         self._count += 1
-        return 2 * _NOT_RESUMED * self._stages + self._count
+        return 2 * _REUSABLE_STEPS_MAX * self._stages + self._count
 
     def is_next_done(self, stage: int) -> bool:
         """Whether an earlier run has completed the stage's next step."""
@@ -115,7 +115,7 @@ class KeptSteps:
     def __init__(self, stages: Collection[int], before: int, now: int) -> None:
         self._stages = stages
         self._count = now
-        self._steps = _NOT_RESUMED if before == now else 1
+        self._steps = _REUSABLE_STEPS_MAX if before == now else 1
 
     def __contains__(self, number: object) -> bool:
         if not isinstance(number, int):

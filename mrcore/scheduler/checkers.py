@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from mrcore.scheduler.stage import Stage
     from mrcore.scheduler.worker import Worker
 
-LOOKS_MAX = 16
+STEAL_CANDIDATES_MAX = 16
 """The maximum number of tasks that an idle worker examines in each other worker's queue."""
 
 
@@ -58,7 +58,7 @@ def may_run(stage: Stage, task: int, worker: Worker) -> bool:
     return any(len(workers) > extra_answers for workers in agreeing(answers).values())
 
 
-def able_workers(core: Core, stage: Stage, task: int) -> list[Worker]:
+def eligible_checkers(core: Core, stage: Stage, task: int) -> list[Worker]:
     """Returns the live workers that are eligible to verify a task.
 
     Where possible, this excludes workers on which the task recently failed, and hosts that have already answered it.
@@ -86,7 +86,7 @@ def assign(core: Core, stage: Stage, task: int) -> None:
     If no worker is eligible, the task is queued under the empty name.
     """
     stage.failed_on.setdefault(task, {})  # so that placement does not treat it as a task that has never run
-    eligible = able_workers(core, stage, task)
+    eligible = eligible_checkers(core, stage, task)
     name = eligible[draw_lot(core.ledger.lot, task) % len(eligible)].name if eligible else ""
     stage.checks.setdefault(name, deque()).append(task)
 
@@ -127,8 +127,8 @@ def take_over(core: Core, stage: Stage, worker: Worker) -> int:
         return -1
     for name in sorted(stage.checks, key=lambda name: (-len(stage.checks[name]), name)):
         queue = stage.checks[name]
-        for task in [queue[-1 - offset] for offset in range(min(len(queue), LOOKS_MAX))]:
-            if stage.tasks[task] == PENDING and worker in able_workers(core, stage, task):
+        for task in [queue[-1 - offset] for offset in range(min(len(queue), STEAL_CANDIDATES_MAX))]:
+            if stage.tasks[task] == PENDING and worker in eligible_checkers(core, stage, task):
                 queue.remove(task)
                 if not queue:
                     del stage.checks[name]

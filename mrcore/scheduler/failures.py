@@ -29,7 +29,7 @@ from mrcore.scheduler import attempt as attempts_of
 from mrcore.scheduler import job as jobs_of
 from mrcore.scheduler import stage as stages_of
 from mrcore.scheduler import worker as workers_of
-from mrcore.scheduler.lifecycle import doom
+from mrcore.scheduler.lifecycle import fail_job
 from mrcore.scheduler.records import AttemptCharged, RecordSkipped
 
 TYPE_CHECKING = False
@@ -50,7 +50,7 @@ def fail(core: Core, attempt: Attempt, failure: FailureClass, text: str, record:
     """
     if failure is FailureClass.BAD_INPUT:
         core.put_back(attempt)
-        doom(core, attempt.stage.job, text, attempt.id)
+        fail_job(core, attempt.stage.job, text, attempt.id)
     elif failure in UNCOUNTED:
         core.put_back(attempt)
     else:
@@ -69,7 +69,7 @@ def _charge(core: Core, attempt: Attempt, failure: FailureClass, text: str, reco
     job = stage.job
     ledger = stage.ledger
     core.journal(AttemptCharged(name, index, task, number, record))
-    _note(core, worker, attempt, failure)
+    _record_worker_failure(core, worker, attempt, failure)
     failures = ledger.failures[task]
     options = job.ledger.options
     pause_ns = min(options.backoff_ns << min(failures - 1, 32), options.backoff_ns_max)
@@ -81,17 +81,17 @@ def _charge(core: Core, attempt: Attempt, failure: FailureClass, text: str, reco
         excluded_until = stage.failed_on.setdefault(task, {})
         excluded_until[worker.name] = _NEVER_NS
         if not _has_other_disk(core, worker, excluded_until):
-            doom(core, job, text, attempt.id)
+            fail_job(core, job, text, attempt.id)
             return
     if record and ledger.charged[task, record] > 1:
         if job.ledger.skipped < options.skip_bad_max:
             core.journal(RecordSkipped(name, index, task, record))
             return
         if failure is FailureClass.USER_CODE:
-            doom(core, job, f"failed twice on the same record: {text}", attempt.id)
+            fail_job(core, job, f"failed twice on the same record: {text}", attempt.id)
             return
     if failures >= options.attempts_max:
-        doom(core, job, f"{failures} attempts failed, and no more may: {text}", attempt.id)
+        fail_job(core, job, f"{failures} attempts failed, and no more may: {text}", attempt.id)
 
 
 def may_move(core: Core, attempt: Attempt) -> bool:
@@ -114,7 +114,7 @@ def _has_other_disk(core: Core, worker: Worker, failed_on: dict[str, int]) -> bo
     )
 
 
-def _note(core: Core, worker: Worker, attempt: Attempt, failure: FailureClass) -> None:
+def _record_worker_failure(core: Core, worker: Worker, attempt: Attempt, failure: FailureClass) -> None:
     """Records that an attempt failed on a worker, and excludes the worker after repeated failures or a full disk."""
     if worker.state != workers_of.LIVE:
         return
@@ -148,7 +148,7 @@ def pardon(core: Core, worker: Worker) -> None:
     """Lifts the ban on a worker, so that it gets tasks again."""
     worker.avoided_until_ns = core.now_ns
     if worker.state == workers_of.AVOIDED:
-        _take_back(core, worker)
+        _readmit_worker(core, worker)
 
 
 def readmit(core: Core) -> None:
@@ -158,10 +158,10 @@ def readmit(core: Core) -> None:
     """
     for worker in list(core.avoided.values()):
         if worker.avoided_until_ns <= core.now_ns:
-            _take_back(core, worker)
+            _readmit_worker(core, worker)
     for worker in list(core.avoided.values()):
         if worker.name not in core.ledger.evicted and not _has_live(core, worker.build):
-            _take_back(core, worker)
+            _readmit_worker(core, worker)
 
 
 def _has_live(core: Core, build: str, besides: Worker | None = None) -> bool:
@@ -172,7 +172,7 @@ def _has_live(core: Core, build: str, besides: Worker | None = None) -> bool:
     )
 
 
-def _take_back(core: Core, worker: Worker) -> None:
+def _readmit_worker(core: Core, worker: Worker) -> None:
     """Returns an excluded worker to the live state, and makes its free slots available."""
     worker.state = core.worker.step(worker.state, workers_of.READMITTED)
     del core.avoided[worker.name]

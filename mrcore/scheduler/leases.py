@@ -75,7 +75,7 @@ def await_holder(core: Core, name: str) -> None:
     core.renew(worker)
 
 
-def speaker(core: Core, name: str, generation: int) -> Worker | None:
+def validate_sender(core: Core, name: str, generation: int) -> Worker | None:
     """Returns the worker that sent a message, if ``generation`` is its current generation.
 
     Otherwise queues a ``RevokeLease`` for the sender, and returns None.
@@ -89,7 +89,7 @@ def speaker(core: Core, name: str, generation: int) -> Worker | None:
 
 def renew(core: Core, event: HeartbeatReceived) -> None:
     """Handles a heartbeat: renews the worker's lease, and reconciles the attempts that it lists."""
-    worker = speaker(core, event.worker, event.generation)
+    worker = validate_sender(core, event.worker, event.generation)
     if worker is None:
         stale_worker = core.workers.get(event.worker)
         if stale_worker is not None and stale_worker.generation == event.generation:
@@ -128,7 +128,7 @@ def _drop_unlisted(core: Core, worker: Worker) -> None:
 
 def drain(core: Core, event: WorkerDrained) -> None:
     """Gives a worker no new attempts from now on."""
-    worker = speaker(core, event.worker, event.generation)
+    worker = validate_sender(core, event.worker, event.generation)
     if worker is not None and worker.state != workers_of.DRAINING:
         worker.state = core.worker.step(worker.state, workers_of.DRAINED)
         core.free.pop(worker.name, None)

@@ -116,21 +116,21 @@ class Ledger:
         self._numbers: dict[str, int] = {"": SHARED}
         self._ended = 0  # number of ended jobs in self.jobs
         self._appliers: dict[type, Any] = {
-            AttemptCommitted: self._commit,
-            AttemptCharged: self._charge,
-            OutputLost: self._lose,
-            OutputShared: self._share,
-            RecordSkipped: self._skip,
-            JobAdmitted: self._admit,
-            JobEnded: self._end,
-            LifeBegan: self._begin,
-            OptionsChanged: self._change,
-            DatasetWritten: self._add_dataset,
-            DatasetRemoved: self._remove_dataset,
-            DriverLeft: self._leave,
-            AnswerGiven: self._answer,
-            WorkerEvicted: self._evict,
-            WorkerReadmitted: self._readmit,
+            AttemptCommitted: self._apply_attempt_committed,
+            AttemptCharged: self._apply_attempt_charged,
+            OutputLost: self._apply_output_lost,
+            OutputShared: self._apply_output_shared,
+            RecordSkipped: self._apply_record_skipped,
+            JobAdmitted: self._apply_job_admitted,
+            JobEnded: self._apply_job_ended,
+            LifeBegan: self._apply_life_began,
+            OptionsChanged: self._apply_options_changed,
+            DatasetWritten: self._apply_dataset_written,
+            DatasetRemoved: self._apply_dataset_removed,
+            DriverLeft: self._apply_driver_left,
+            AnswerGiven: self._apply_answer_given,
+            WorkerEvicted: self._apply_worker_evicted,
+            WorkerReadmitted: self._apply_worker_readmitted,
         }
 
     def apply(self, record: Record) -> None:
@@ -160,18 +160,18 @@ class Ledger:
         attempts = stages.get(attempt.stage, ())
         return 0 <= attempt.task < len(attempts) and attempts[attempt.task] == attempt.attempt != NO_ATTEMPT
 
-    def _begin(self, record: LifeBegan) -> None:
+    def _apply_life_began(self, record: LifeBegan) -> None:
         assert record.life > self.life
         self.life = record.life
 
-    def _admit(self, record: JobAdmitted) -> None:
+    def _apply_job_admitted(self, record: JobAdmitted) -> None:
         assert record.job not in self.jobs
         self.jobs[record.job] = JobLedger(record.job, record.stages, record.options, record.payload)
 
-    def _change(self, record: OptionsChanged) -> None:
+    def _apply_options_changed(self, record: OptionsChanged) -> None:
         self.jobs[record.job].options = record.options
 
-    def _commit(self, record: AttemptCommitted) -> None:
+    def _apply_attempt_committed(self, record: AttemptCommitted) -> None:
         """Stores a committed attempt's output metadata and result, and updates the job's counter totals."""
         job = self.jobs[record.job]
         stage = job.stages[record.stage]
@@ -179,7 +179,7 @@ class Ledger:
         assert stage.attempts[task] == NO_ATTEMPT
         stage.attempts[task] = record.attempt
         if record.holder:
-            stage.holders[task] = self._number(record.holder)
+            stage.holders[task] = self._intern_holder(record.holder)
         stage.sizes[task] = record.output_bytes
         stage.checks[task] = record.output_check
         # A recomputed task replaces its earlier counter values, so add only the difference to the totals.
@@ -201,7 +201,7 @@ class Ledger:
         if stage.answers:
             stage.settle(task, record.attempt)
 
-    def _lose(self, record: OutputLost) -> None:
+    def _apply_output_lost(self, record: OutputLost) -> None:
         """Clears a task's committed output, and records that its attempt can never be committed again."""
         stage = self.jobs[record.job].stages[record.stage]
         task = record.task
@@ -214,12 +214,12 @@ class Ledger:
         stage.results.pop(task, None)  # keep the counters, since the task may never run again
         stage.spent.setdefault(task, []).append(record.attempt)
 
-    def _share(self, record: OutputShared) -> None:
+    def _apply_output_shared(self, record: OutputShared) -> None:
         stage = self.jobs[record.job].stages[record.stage]
         assert stage.attempts[record.task] == record.attempt
         stage.holders[record.task] = SHARED
 
-    def _charge(self, record: AttemptCharged) -> None:
+    def _apply_attempt_charged(self, record: AttemptCharged) -> None:
         """Counts a failure against a task, and against the input record that caused it if that is known."""
         stage = self.jobs[record.job].stages[record.stage]
         stage.failures[record.task] += 1
@@ -228,7 +228,7 @@ class Ledger:
             key = (record.task, record.record)
             stage.charged[key] = stage.charged.get(key, 0) + 1
 
-    def _skip(self, record: RecordSkipped) -> None:
+    def _apply_record_skipped(self, record: RecordSkipped) -> None:
         job = self.jobs[record.job]
         stage = job.stages[record.stage]
         stage.skipped.setdefault(record.task, []).append(record.record)
@@ -236,7 +236,7 @@ class Ledger:
         stage.failures[record.task] = 0  # the bad record is skipped from now on, so the task gets all its retries back
         job.skipped += 1
 
-    def _end(self, record: JobEnded) -> None:
+    def _apply_job_ended(self, record: JobEnded) -> None:
         """Records a job's outcome, frees its per-task state, and drops the oldest ended job if too many are kept."""
         # Reinsert the job to keep ended jobs in the order in which they ended.
         job = self.jobs.pop(record.job)
@@ -256,33 +256,33 @@ class Ledger:
             del self.jobs[next(name for name, candidate in self.jobs.items() if candidate.outcome)]
             self._ended -= 1
 
-    def _add_dataset(self, record: DatasetWritten) -> None:
+    def _apply_dataset_written(self, record: DatasetWritten) -> None:
         assert record.name not in self.datasets
         self.datasets[record.name] = record
 
-    def _remove_dataset(self, record: DatasetRemoved) -> None:
+    def _apply_dataset_removed(self, record: DatasetRemoved) -> None:
         self.past[self.datasets.pop(record.name).id] = None
         if len(self.past) > ENDED_MAX:
             del self.past[next(iter(self.past))]
 
-    def _leave(self, record: DriverLeft) -> None:
+    def _apply_driver_left(self, record: DriverLeft) -> None:
         self.waiting.pop(record.job, None)
         if record.waits:
             self.waiting[record.job] = None
 
-    def _answer(self, record: AnswerGiven) -> None:
+    def _apply_answer_given(self, record: AnswerGiven) -> None:
         self.jobs[record.job].stages[record.stage].answers.setdefault(record.task, []).append(record)
         self.lot = record.lot
 
-    def _evict(self, record: WorkerEvicted) -> None:
+    def _apply_worker_evicted(self, record: WorkerEvicted) -> None:
         self.evicted[record.worker] = record
         if len(self.evicted) > EVICTED_MAX:
             del self.evicted[next(iter(self.evicted))]
 
-    def _readmit(self, record: WorkerReadmitted) -> None:
+    def _apply_worker_readmitted(self, record: WorkerReadmitted) -> None:
         self.evicted.pop(record.worker, None)
 
-    def _number(self, holder: str) -> int:
+    def _intern_holder(self, holder: str) -> int:
         """Returns a worker's index in ``holders``, appending the worker if it is new."""
         number = self._numbers.get(holder)
         if number is None:
@@ -374,7 +374,7 @@ def decode_ledger(snapshot: bytes) -> Ledger:
     ledger = Ledger()
     ledger.life = image.life
     for holder in image.holders:
-        ledger._number(holder)
+        ledger._intern_holder(holder)
     for job_image in image.jobs:
         job = JobLedger(job_image.name, job_image.specs, job_image.options, job_image.payload)
         ledger.jobs[job_image.name] = job
@@ -382,7 +382,7 @@ def decode_ledger(snapshot: bytes) -> Ledger:
         job.skipped = job_image.skipped
         job.outcome = job_image.outcome
         job.error = job_image.error
-        job.stages = [_stage_of(stage) for stage in job_image.stages]
+        job.stages = [_stage_from_image(stage) for stage in job_image.stages]
         ledger._ended += bool(job_image.outcome)
     ledger.datasets.update((dataset.name, dataset) for dataset in image.datasets)
     ledger.waiting.update(dict.fromkeys(image.waiting))
@@ -412,7 +412,7 @@ def _stage_image(stage: StageLedger) -> _StageImage:
     )
 
 
-def _stage_of(image: _StageImage) -> StageLedger:
+def _stage_from_image(image: _StageImage) -> StageLedger:
     """Restores a stage's ledger from its serialized form."""
     stage = StageLedger(0)
     columns = (stage.attempts, stage.holders, stage.sizes, stage.checks, stage.failures)

@@ -65,15 +65,15 @@ def change_options(core: Core, job: Job, options: JobOptions) -> None:
     """Replaces the options of a running job, and cancels attempts, reruns tasks or ends the job accordingly."""
     core.journal(OptionsChanged(job.ledger.name, options))
     core.has_new_pending = True
-    _leave_builds(core, job)
+    _cancel_attempts_on_wrong_build(core, job)
     for stage in job.stages:
         if stage.vanished and stage.is_needed():  # without the hold option, all final outputs are needed
-            _want_all(core, stage)
+            _requeue_vanished_tasks(core, stage)
             reopen(core, stage)
-    _finish(core, job)
+    _end_if_complete(core, job)
 
 
-def _leave_builds(core: Core, job: Job) -> None:
+def _cancel_attempts_on_wrong_build(core: Core, job: Job) -> None:
     """Cancels and requeues a job's attempts on workers that lack the software build it now requires."""
     build = job.ledger.options.build
     running = [attempt for stage in job.stages for attempts in stage.running.values() for attempt in attempts]
@@ -88,13 +88,17 @@ def _check_reads(core: Core, stages: tuple[StageSpec, ...]) -> str | None:
     for name, index in [read for stage in stages for read in stage.reads_steps]:
         job = core.jobs.get(name)
         if job is None:
-            return _gone(name) if name in core.ledger.jobs else f"it reads job {name}, and nobody has submitted that"
+            return (
+                _source_ended_message(name)
+                if name in core.ledger.jobs
+                else f"it reads job {name}, and nobody has submitted that"
+            )
         if not 0 <= index < len(job.stages):
             return f"it reads stage {index} of job {name}, which has {len(job.stages)} stages"
     return None
 
 
-def _gone(name: str) -> str:
+def _source_ended_message(name: str) -> str:
     """Returns the error message for a job that depends on the ended job ``name``."""
     return f"it reads job {name}, which has ended: hold a job until no other one reads it"
 
@@ -104,15 +108,15 @@ def begin(core: Core, ledgers: list[JobLedger]) -> None:
 
     In ``ledgers``, each job must come after the jobs that it reads.
     """
-    jobs = [_make(core, ledger) for ledger in ledgers]
-    _mark_unread(jobs)
+    jobs = [_register_job(core, ledger) for ledger in ledgers]
+    _mark_unneeded_outputs(jobs)
     for job in jobs:
         for stage in job.stages:
             _begin_stage(core, stage)
     core.has_new_pending = True
 
 
-def _make(core: Core, ledger: JobLedger) -> Job:
+def _register_job(core: Core, ledger: JobLedger) -> Job:
     """Builds a job's in-memory state from its ledger, adds the job to the scheduler and returns it."""
     core.submitted += 1
     job = Job(ledger, core.submitted)
@@ -122,7 +126,7 @@ def _make(core: Core, ledger: JobLedger) -> Job:
         stage = Stage(job, index, spec, ledger.stages[index])
         job.stages.append(stage)
         for name, source_index in spec.reads_steps:
-            _link(core, stage, name, source_index)
+            _link_external_source(core, stage, name, source_index)
     for stage in job.stages:
         if stage.is_final:
             job.finals += 1
@@ -130,7 +134,7 @@ def _make(core: Core, ledger: JobLedger) -> Job:
     return job
 
 
-def _link(core: Core, stage: Stage, name: str, index: int) -> None:
+def _link_external_source(core: Core, stage: Stage, name: str, index: int) -> None:
     """Adds stage ``index`` of job ``name`` as a source of ``stage``, or records that this job has ended."""
     job = core.jobs.get(name)
     if job is None:
@@ -153,13 +157,13 @@ def _begin_stage(core: Core, stage: Stage) -> None:
     if stage.spec.reads_steps:
         # Recompute inputs that were lost while no running job needed them.
         for source in stage.sources.copy():
-            _want_all(core, source)
+            _requeue_vanished_tasks(core, source)
             if source.pending:
                 reopen(core, source)
     check(core, stage)
 
 
-def _mark_unread(jobs: list[Job]) -> None:
+def _mark_unneeded_outputs(jobs: list[Job]) -> None:
     """After recovery, marks tasks whose lost outputs are no longer needed as vanished, so that they do not rerun.
 
     Stages are visited in reverse order, readers before their sources. A stage that reads an ended job needs no rerun
@@ -197,26 +201,26 @@ def check(core: Core, stage: Stage) -> None:
                 stage.state = core.stage.step(stage.state, stages_of.INPUTS_NEAR)
                 core.has_new_pending = True
         if stage.is_active and stage.is_done:
-            worklist += _close(core, stage, stages_of.ALL_COMMITTED)
+            worklist += _mark_stage_complete(core, stage, stages_of.ALL_COMMITTED)
 
 
 def complete(core: Core, stage: Stage, event: int = stages_of.ALL_COMMITTED) -> None:
     """Completes a stage whose tasks are all committed, and advances the stages that read it."""
-    for reader in _close(core, stage, event):
+    for reader in _mark_stage_complete(core, stage, event):
         check(core, reader)
 
 
-def _close(core: Core, stage: Stage, event: int) -> list[Stage]:
+def _mark_stage_complete(core: Core, stage: Stage, event: int) -> list[Stage]:
     """Marks a stage complete. Returns the stages that read it, which the caller must pass to :func:`check`."""
     stage.state = core.stage.step(stage.state, event)
     core.completed = True
     if stage.is_final:
         stage.job.finals -= 1
-        _finish(core, stage.job)
+        _end_if_complete(core, stage.job)
     return list(stage.readers)  # copied, because ending a job removes its stages from this list
 
 
-def _finish(core: Core, job: Job) -> None:
+def _end_if_complete(core: Core, job: Job) -> None:
     """Ends a job successfully if all its final outputs are committed and published, unless it has the hold option."""
     if not (job.finals or job.unpublished or job.ledger.options.hold) and job.is_running:
         end(core, job, jobs_of.COMPLETED, "")
@@ -236,7 +240,7 @@ def share(core: Core, event: OutputPublished) -> None:
         core.completed = True
     if stage.is_final:
         stage.job.unpublished -= 1
-        _finish(core, stage.job)
+        _end_if_complete(core, stage.job)
 
 
 def reopen(core: Core, stage: Stage) -> None:
@@ -246,18 +250,20 @@ def reopen(core: Core, stage: Stage) -> None:
         if stage.state != stages_of.COMPLETE or not stage.job.is_running:
             continue  # already reopened through another reader, or its job has ended
         if stage.gone:
-            doom(core, stage.job, f"an output is lost, and cannot be made again: {_gone(stage.gone)}")
+            fail_job(
+                core, stage.job, f"an output is lost, and cannot be made again: {_source_ended_message(stage.gone)}"
+            )
             continue
         event = stages_of.OUTPUT_LOST if stage.inputs_complete() else stages_of.BOTH_LOST
         stage.state = core.stage.step(stage.state, event)
         stage.job.finals += stage.is_final
         for source in stage.sources:
-            _want_all(core, source)
+            _requeue_vanished_tasks(core, source)
             if source.pending:
                 worklist.append(source)
 
 
-def _want_all(core: Core, stage: Stage) -> None:
+def _requeue_vanished_tasks(core: Core, stage: Stage) -> None:
     """Requeues a stage's vanished tasks, whose outputs were lost at a time when no reader needed them."""
     if not stage.vanished or not stage.job.is_running:
         return
@@ -268,7 +274,7 @@ def _want_all(core: Core, stage: Stage) -> None:
             core.requeue(stage, task)
 
 
-def want(core: Core, stage: Stage, task: int) -> None:
+def requeue_if_vanished(core: Core, stage: Stage, task: int) -> None:
     """Requeues a task whose output is needed now, if that output was lost at a time when no reader needed it."""
     if stage.tasks[task] == VANISHED:
         stage.tasks[task] = core.task.step(VANISHED, WANTED)
@@ -286,7 +292,7 @@ def cancel(core: Core, event: JobCancelled) -> None:
         core.actions.append(EndJob(event.job, ended_job.outcome, ended_job.error))
 
 
-def doom(core: Core, job: Job, error: str, by: AttemptId | None = None) -> None:
+def fail_job(core: Core, job: Job, error: str, by: AttemptId | None = None) -> None:
     """Fails a job unless it has already ended. ``by`` is the attempt that caused the failure, if any."""
     if job.is_running:
         end(core, job, jobs_of.DOOMED, error, by)
@@ -302,15 +308,15 @@ def end(core: Core, job: Job, event: int, error: str, by: AttemptId | None = Non
         error: the error message if the job failed.
         by: the attempt whose failure ends the job, if any.
     """
-    _end_alone(core, job, event, error, by)
+    _end_single_job(core, job, event, error, by)
     blocked_readers = _unlink(job)
     for reader in blocked_readers:  # iterate rather than recurse: the chain of dependent jobs may be long
         if reader.job.is_running:
-            _end_alone(core, reader.job, jobs_of.DOOMED, _gone(reader.gone))
+            _end_single_job(core, reader.job, jobs_of.DOOMED, _source_ended_message(reader.gone))
             blocked_readers += _unlink(reader.job)
 
 
-def _end_alone(core: Core, job: Job, event: int, error: str, by: AttemptId | None = None) -> None:
+def _end_single_job(core: Core, job: Job, event: int, error: str, by: AttemptId | None = None) -> None:
     """Journals the end of a job, cancels its attempts and reports its outcome. Dependent jobs are not touched."""
     job.state = core.job.step(job.state, event)
     name = job.ledger.name

@@ -19,7 +19,7 @@ from mrcore.base.tuples import NamedTuple
 from mrcore.scheduler import failures, local_faults
 from mrcore.scheduler import stage as stages_of
 from mrcore.scheduler.actions import DiscardOutput
-from mrcore.scheduler.lifecycle import doom, reopen, want
+from mrcore.scheduler.lifecycle import fail_job, reopen, requeue_if_vanished
 from mrcore.scheduler.records import OutputLost
 from mrcore.scheduler.stage_ledger import NO_ATTEMPT, SHARED
 from mrcore.scheduler.task import LOST, LOST_UNREAD
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from mrcore.scheduler.worker import Worker
 
 
-_ALONE = 3
+_SINGLE_READER_FACTOR = 3
 """Multiplies the number of fetch failures required if all come from one reader, whose own network may be at fault."""
 
 
@@ -66,7 +66,7 @@ def report(core: Core, event: FetchFailed) -> None:
     is_wanted = stage.is_final and not event.worker
     if event.output.attempt == NO_ATTEMPT or stage.ledger.attempts[task] != event.output.attempt:
         if is_wanted:
-            want(core, stage, task)
+            requeue_if_vanished(core, stage, task)
         return  # already known to be lost; the reader will be notified of the replacement
     holder_number = stage.ledger.holders[task]
     holder = "" if holder_number == SHARED else core.ledger.holders[holder_number]
@@ -74,14 +74,14 @@ def report(core: Core, event: FetchFailed) -> None:
     reports = _add_report(core, event, holder) if event.reason is LossReason.UNREACHABLE else []
     readers = [failure.reader for failure in reports if failure.output == event.output] or [event.worker]
     loss = Loss(holder, event.reason, frozenset(readers))
-    is_holder_unreachable = bool(reports and holder) and (event.is_sure or _is_dark(core, holder))
-    if reports and not is_holder_unreachable and not _is_enough(core, readers):
+    is_holder_unreachable = bool(reports and holder) and (event.is_sure or _is_holder_unreachable(core, holder))
+    if reports and not is_holder_unreachable and not _has_enough_reports(core, readers):
         return
     if reports and _is_readers_fault(stage, task, loss):
         _move_readers(core, stage, core.workers[event.worker], loss)
         return
     if is_holder_unreachable:
-        _give_up(core, loss)
+        _abandon_unreachable_holder(core, loss)
     else:
         # Recompute on another worker if the holder is unreachable, or may have tampered with a verified output.
         if (reports and holder) or (event.reason is LossReason.CORRUPT and task in stage.ledger.answers):
@@ -101,13 +101,13 @@ def _add_report(core: Core, event: FetchFailed, holder: str) -> list[Report]:
     return reports
 
 
-def _is_enough(core: Core, readers: list[str]) -> bool:
+def _has_enough_reports(core: Core, readers: list[str]) -> bool:
     """Whether there are enough reports to declare an output lost. ``readers`` has the sender of each report."""
     threshold = core.config.output_reports_max
-    return len(readers) >= (threshold if len(set(readers)) > 1 else _ALONE * threshold)
+    return len(readers) >= (threshold if len(set(readers)) > 1 else _SINGLE_READER_FACTOR * threshold)
 
 
-def _is_dark(core: Core, holder: str) -> bool:
+def _is_holder_unreachable(core: Core, holder: str) -> bool:
     """Whether the fetch failure reports show that a worker cannot serve any of its outputs.
 
     That is the case if readers on at least two hosts failed to fetch several outputs, or if a single reader failed many
@@ -118,7 +118,7 @@ def _is_dark(core: Core, holder: str) -> bool:
     reports = core.reports[holder]
     if len({failure.host for failure in reports}) > 1:
         return len({failure.output for failure in reports}) >= threshold
-    if len({failure.reader for failure in reports}) > 1 or len(reports) < _ALONE * threshold:
+    if len({failure.reader for failure in reports}) > 1 or len(reports) < _SINGLE_READER_FACTOR * threshold:
         return False
     reader = reports[-1].reader
     since_ns = core.now_ns - core.config.report_age_ns
@@ -146,23 +146,25 @@ def _move_readers(core: Core, source: Stage, reader: Worker, loss: Loss) -> None
             core.put_back(attempt)
             core.cancel(attempt, CancelReason.MOVED)
             if not local_faults.exclude(core, attempt.stage, reader):
-                doom(core, attempt.stage.job, f"no worker can fetch the outputs of others: {_explained(core, loss)}")
+                fail_job(
+                    core, attempt.stage.job, f"no worker can fetch the outputs of others: {_describe_loss(core, loss)}"
+                )
 
 
-def _explained(core: Core, loss: Loss) -> str:
+def _describe_loss(core: Core, loss: Loss) -> str:
     """Returns the cause of a lost output and a remedy, for use in an error message."""
-    holder = _shown_worker(core, loss.holder)
+    holder = _describe_worker(core, loss.holder)
     if loss.reason is None:
         return f"{holder} was lost: check why workers lose their connection, in their logs"
     if loss.reason is LossReason.UNREACHABLE:
-        readers = ", ".join([_shown_worker(core, name) for name in sorted(loss.readers)])
+        readers = ", ".join([_describe_worker(core, name) for name in sorted(loss.readers)])
         remedy = "open the data ports, or correct --advertise; mrcore doctor --cluster tries them"
         return f"{readers} cannot reach {holder}: {remedy}"
     location = f" on {holder}" if loss.holder else ""
     return f"it was {loss.reason.value}{location}: check the disk, and what else removes or changes files there"
 
 
-def _shown_worker(core: Core, name: str) -> str:
+def _describe_worker(core: Core, name: str) -> str:
     """Returns a worker's name and host for an error message. An empty name stands for the driver."""
     if not name:
         return "the driver"
@@ -170,7 +172,7 @@ def _shown_worker(core: Core, name: str) -> str:
     return f"worker {name} on {worker.host}" if worker is not None and worker.host else f"worker {name}"
 
 
-def _give_up(core: Core, loss: Loss) -> None:
+def _abandon_unreachable_holder(core: Core, loss: Loss) -> None:
     """Declares all outputs of a live but unreachable worker lost, and temporarily gives that worker no tasks."""
     del core.reports[loss.holder][:-1]  # keep the last report as evidence that its reader may be cut off
     lose_all_of(core, {loss.holder}, loss)
@@ -221,7 +223,7 @@ def lose(core: Core, stage: Stage, task: int, loss: Loss, is_wanted: bool = Fals
     history.append(loss)
     if len(history) > core.config.recomputations_max:
         problem = f"the output of task {stage.index}/{task} was lost {len(history)} times"
-        doom(core, job, f"{problem}; the last time, {_explained(core, loss)}")
+        fail_job(core, job, f"{problem}; the last time, {_describe_loss(core, loss)}")
 
 
 def holders(core: Core) -> list[str]:

@@ -23,8 +23,8 @@ from mrcore.scheduler import worker as workers_of
 from mrcore.scheduler.actions import AddInputs, InputRange, StartAttempt
 from mrcore.scheduler.attempt import ATTEMPTS_PER_LIFE, Attempt
 from mrcore.scheduler.checkers import may_run, take, take_over
-from mrcore.scheduler.lifecycle import doom
-from mrcore.scheduler.task import DOUBLED, PENDING, STARTED
+from mrcore.scheduler.lifecycle import fail_job
+from mrcore.scheduler.task import SPECULATED, PENDING, STARTED
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 STRIDE = 1 << 40
 """The stride of a job of weight 1: each started attempt advances a job's ``turn`` by this divided by its weight."""
-LOOKS_MAX = 16
+REQUEUED_SCAN_MAX = 16
 """How many requeued tasks are considered for a free slot before a new task is chosen. The rest come up next time."""
 
 
@@ -97,7 +97,7 @@ def _start_one(core: Core, worker: Worker, jobs: list[Job], unusable_capacities:
     for waits in (False, True):
         candidates = filter(_has_waiting, jobs) if waits else jobs
         for job in candidates:
-            if _start_of(core, job, worker, waits=waits):
+            if _start_task_of_job(core, job, worker, waits=waits):
                 core.turn = max(job.turn, core.turn)
                 job.turn = core.turn + max(1, STRIDE // job.ledger.options.weight)
                 if worker.free_slots:
@@ -114,7 +114,7 @@ def _has_waiting(job: Job) -> bool:
     return any(stage.state == stages_of.FETCHING and stage.pending for stage in job.stages)
 
 
-def _start_of(core: Core, job: Job, worker: Worker, *, waits: bool) -> bool:
+def _start_task_of_job(core: Core, job: Job, worker: Worker, *, waits: bool) -> bool:
     """Starts one of a job's tasks on a worker. Returns whether a task was started.
 
     ``waits`` selects either the stages whose inputs are still incomplete, or the stages that can run at once. A task
@@ -125,13 +125,14 @@ def _start_of(core: Core, job: Job, worker: Worker, *, waits: bool) -> bool:
         if not (stage.pending and stage.is_active):
             continue
         leaves_capacity = stage.state != stages_of.FETCHING or all(
-            _leaves_room(worker, stage, upstream) for upstream in (*earlier_stages, *_awaited_abroad(stage))
+            _leaves_capacity(worker, stage, upstream)
+            for upstream in (*earlier_stages, *_pending_external_sources(stage))
         )
         earlier_stages.append(stage)
         if leaves_capacity and (stage.state == stages_of.FETCHING) == waits and fits(stage, worker):
             task = _pick(core, stage, worker)
             if task >= 0 and stage.numbers[task] >= ATTEMPTS_PER_LIFE:
-                doom(core, job, f"task {stage.index}/{task}: {ATTEMPTS_PER_LIFE} attempts, and none came to an end")
+                fail_job(core, job, f"task {stage.index}/{task}: {ATTEMPTS_PER_LIFE} attempts, and none came to an end")
                 return False
             if task >= 0:
                 stage.pending -= 1
@@ -140,16 +141,16 @@ def _start_of(core: Core, job: Job, worker: Worker, *, waits: bool) -> bool:
     return False
 
 
-def _awaited_abroad(stage: Stage) -> list[Stage]:
+def _pending_external_sources(stage: Stage) -> list[Stage]:
     """Returns the stages of other jobs that a stage transitively depends on and that have tasks to start."""
     return [
         source
-        for source in _linked(stage, lambda current: current.sources)
+        for source in _reachable_incomplete_stages(stage, lambda current: current.sources)
         if source.job is not stage.job and source.pending and source.is_active
     ]
 
 
-def _linked(stage: Stage, neighbors: Callable[[Stage], list[Stage]]) -> list[Stage]:
+def _reachable_incomplete_stages(stage: Stage, neighbors: Callable[[Stage], list[Stage]]) -> list[Stage]:
     """Returns the incomplete stages reachable from ``stage`` through ``neighbors``, in breadth-first order.
 
     Returns an empty list if the stage's job has no links to other jobs.
@@ -166,7 +167,7 @@ def _linked(stage: Stage, neighbors: Callable[[Stage], list[Stage]]) -> list[Sta
     return queue[1:]
 
 
-def _leaves_room(worker: Worker, stage: Stage, upstream: Stage) -> bool:
+def _leaves_capacity(worker: Worker, stage: Stage, upstream: Stage) -> bool:
     """Whether a worker could still fit a task of ``upstream`` after starting a task of ``stage``.
 
     Only attempts that wait for inputs are counted, because all others eventually free their resources.
@@ -213,7 +214,7 @@ def _pick(core: Core, stage: Stage, worker: Worker) -> int:
     if stage.checks and (task := take(stage, worker)) >= 0:
         return task
     # 2. A requeued task.
-    for _ in range(min(len(requeued), LOOKS_MAX)):
+    for _ in range(min(len(requeued), REQUEUED_SCAN_MAX)):
         task = requeued.popleft()
         if tasks[task] == PENDING:
             if not is_barred(core, stage, task, worker):
@@ -233,7 +234,7 @@ def _pick(core: Core, stage: Stage, worker: Worker) -> int:
             return task
     stage.cursor = len(tasks)
     # 5. A task whose input is on another host, or else a verification assigned to another worker.
-    task = _pick_far(core, stage, worker) if stage.local else -1
+    task = _pick_remote_task(core, stage, worker) if stage.local else -1
     return take_over(core, stage, worker) if task < 0 and stage.checks else task
 
 
@@ -251,7 +252,7 @@ def _hosts_for(core: Core, stage: Stage) -> set[str]:
     return {worker.host for worker in eligible}
 
 
-def _pick_far(core: Core, stage: Stage, worker: Worker) -> int:
+def _pick_remote_task(core: Core, stage: Stage, worker: Worker) -> int:
     """Dequeues and returns a task whose input is on another host, or -1 if there is none.
 
     The host with the longest queue is tried first. Hosts that can run their own tasks are skipped until this worker has
@@ -304,7 +305,7 @@ def start(core: Core, stage: Stage, task: int, worker: Worker, is_speculative: b
     core.hold(attempt)
     job.running += 1
     stage.starved_ns = 0
-    stage.tasks[task] = core.task.step(stage.tasks[task], DOUBLED if is_speculative else STARTED)
+    stage.tasks[task] = core.task.step(stage.tasks[task], SPECULATED if is_speculative else STARTED)
     if is_speculative:
         job.speculative += 1
         stage.running[task].append(attempt)
@@ -318,7 +319,7 @@ def start(core: Core, stage: Stage, task: int, worker: Worker, is_speculative: b
             attempt.id,
             spec.memory_bytes,
             is_speculative,
-            inputs_of(attempt) if stage.sources else (),
+            take_unsent_inputs(attempt) if stage.sources else (),
             sum(source.spec.tasks for source in stage.sources) if stage.sources else 0,
             tuple(skipped_records) if skipped_records else (),
             task in stage.ledger.answers,
@@ -326,7 +327,7 @@ def start(core: Core, stage: Stage, task: int, worker: Worker, is_speculative: b
     )
 
 
-def inputs_of(attempt: Attempt) -> tuple[InputRange, ...]:
+def take_unsent_inputs(attempt: Attempt) -> tuple[InputRange, ...]:
     """Returns the ranges of committed inputs that have not been sent to an attempt yet, and marks them as sent."""
     sources = attempt.stage.sources
     old_cursors = attempt.cursors or [0] * len(sources)
@@ -338,7 +339,7 @@ def inputs_of(attempt: Attempt) -> tuple[InputRange, ...]:
     )
 
 
-def tell_inputs(core: Core) -> None:
+def send_new_inputs(core: Core) -> None:
     """Notifies running attempts of the inputs that were committed since their last notification."""
     for job in core.working.values():
         for stage in job.stages:
@@ -348,12 +349,12 @@ def tell_inputs(core: Core) -> None:
             stage.inputs_sent = input_count
             for attempts in stage.running.values():
                 for attempt in attempts:
-                    if new_inputs := inputs_of(attempt):
+                    if new_inputs := take_unsent_inputs(attempt):
                         worker = attempt.worker
                         core.actions.append(AddInputs(worker.name, worker.generation, attempt.id, new_inputs))
 
 
-def yield_slots(core: Core) -> None:
+def preempt_waiting_attempts(core: Core) -> None:
     """Preempts attempts that wait for inputs, if upstream tasks or tasks of other jobs cannot get a slot.
 
     Preemption is immediate if the jobs involved run nothing else, because no slot would ever become free. Otherwise it
@@ -369,7 +370,11 @@ def yield_slots(core: Core) -> None:
         if starved is None:
             continue
         # Prefer attempts downstream of the starved stage. Failing that, use waiting attempts of any other job.
-        readers = _linked(starved, lambda current: current.readers) if starved.state == stages_of.OPEN else []
+        readers = (
+            _reachable_incomplete_stages(starved, lambda current: current.readers)
+            if starved.state == stages_of.OPEN
+            else []
+        )
         external_stages = [stage for stage in readers if stage.job is not job]
         victims = _waiting_attempts((*job.stages[starved.index + 1 :], *external_stages), starved)
         if not victims and starved.state == stages_of.OPEN:

@@ -171,7 +171,7 @@ class DriverLeft(_Record, frozen=True, tag="driver"):
     waits: bool
 
 
-Loose = DatasetWritten | DatasetRemoved | DriverLeft
+ExternalRecord = DatasetWritten | DatasetRemoved | DriverLeft
 """Records that the scheduler journals on behalf of other components."""
 
 Record = (

@@ -18,7 +18,7 @@ from mrcore.base.ids import AttemptId, CancelReason
 from mrcore.scheduler import attempt as attempts_of
 from mrcore.scheduler.actions import CancelAttempt, ResumeAttempt
 from mrcore.scheduler.attempt import ATTEMPTS_PER_LIFE, Attempt
-from mrcore.scheduler.placement import fits, inputs_of
+from mrcore.scheduler.placement import fits, take_unsent_inputs
 from mrcore.scheduler.task import PENDING, STARTED
 from mrcore.scheduler.worker import LIFE_SHIFT
 
@@ -45,7 +45,7 @@ def move(core: Core, old: Worker, worker: Worker, event: WorkerRegistered) -> No
             del old.attempts[attempt_id]
             # The worker could not report progress while disconnected, so that time does not count towards a timeout.
             attempt.progress_ns = min(attempt.progress_ns + silent_ns, core.now_ns)
-            _continue(core, attempt, worker, progress_bytes)
+            _resume_attempt(core, attempt, worker, progress_bytes)
 
 
 def adopt_or_stop(core: Core, worker: Worker, event: WorkerRegistered) -> None:
@@ -56,7 +56,7 @@ def adopt_or_stop(core: Core, worker: Worker, event: WorkerRegistered) -> None:
             continue
         adopted = _adopt(core, worker, attempt_id) if is_from_earlier_coordinator else None
         if adopted is not None:
-            _continue(core, adopted, worker, progress_bytes)
+            _resume_attempt(core, adopted, worker, progress_bytes)
         elif not core.ledger.may_have_output(attempt_id):
             core.actions.append(CancelAttempt(worker.name, worker.generation, attempt_id, CancelReason.UNKNOWN))
 
@@ -98,7 +98,7 @@ def _adopt(core: Core, worker: Worker, attempt_id: AttemptId) -> Attempt | None:
     return attempt
 
 
-def _continue(core: Core, attempt: Attempt, worker: Worker, progress_bytes: int) -> None:
+def _resume_attempt(core: Core, attempt: Attempt, worker: Worker, progress_bytes: int) -> None:
     """Gives an attempt a slot in its worker's new generation, and resends its inputs or its cancellation."""
     stage = attempt.stage
     attempt.worker = worker
@@ -108,7 +108,7 @@ def _continue(core: Core, attempt: Attempt, worker: Worker, progress_bytes: int)
         attempt.progress_bytes = progress_bytes
         attempt.progress_ns = core.now_ns
     attempt.cursors = None
-    inputs = inputs_of(attempt) if stage.sources and attempt.state == attempts_of.RUN else ()
+    inputs = take_unsent_inputs(attempt) if stage.sources and attempt.state == attempts_of.RUN else ()
     total = sum(source.spec.tasks for source in stage.sources)
     core.actions.append(ResumeAttempt(worker.name, worker.generation, attempt.id, inputs, total))
     if attempt.stopped_for is not None:

@@ -55,16 +55,18 @@ if TYPE_CHECKING:
     from mrcore.scheduler.attempt import Attempt
     from mrcore.scheduler.config import SchedulerConfig
     from mrcore.scheduler.ledger import Ledger
-    from mrcore.scheduler.records import Loose
+    from mrcore.scheduler.records import ExternalRecord
     from mrcore.scheduler.stage import Stage
     from mrcore.scheduler.worker import Worker
 
 
 COUNTERS_MAX = 10_000
 """The maximum number of distinct counters in a stage. Each counter takes an array with one entry per task."""
-COUNTERS_LEAST = 100
+COUNTERS_GUARANTEED = 100
 COLUMNS_MAX = 1 << 27
-"""Limits the counters of a very large stage to ``COUNTERS_LEAST`` plus as many as fit in this many entries (1 GiB)."""
+"""Limits the counters of a very large stage to ``COUNTERS_GUARANTEED`` plus as many as fit in this many entries (1
+GiB).
+"""
 
 
 class Output(NamedTuple):
@@ -100,11 +102,11 @@ class Scheduler:
             machine.table.name: machine for machine in (core.job, core.stage, core.task, core.attempt, core.worker)
         }
         self._handlers: dict[type, Callable[[Core, Any], None]] = {
-            of.AttemptFinished: _finish,
+            of.AttemptFinished: _on_attempt_finished,
             of.HeartbeatReceived: leases.renew,
-            of.TimePassed: _pass_time,
-            of.AttemptFailed: _fail,
-            of.FetchFailed: _miss,
+            of.TimePassed: _on_tick,
+            of.AttemptFailed: _on_attempt_failed,
+            of.FetchFailed: _on_fetch_failed,
             of.OutputPublished: lifecycle.share,
             of.WorkerRegistered: leases.register,
             of.WorkerEnded: leases.end,
@@ -135,7 +137,7 @@ class Scheduler:
         lifecycle.begin(core, [job for job in jobs if not job.outcome])
         for holder in losses.holders(core):
             leases.await_holder(core, holder)
-        return scheduler, scheduler._answer()
+        return scheduler, scheduler._take_actions()
 
     def handle(self, event: of.Event, now_ns: int) -> list[Action]:
         """Handles an event and returns the actions to execute. ``now_ns`` is clamped so that time never decreases."""
@@ -149,14 +151,14 @@ class Scheduler:
             placement.place(core)
         if core.completed:
             core.completed = False
-            placement.tell_inputs(core)
+            placement.send_new_inputs(core)
         self.is_torn = False
-        return self._answer()
+        return self._take_actions()
 
-    def keep(self, record: Loose) -> list[Action]:
+    def keep(self, record: ExternalRecord) -> list[Action]:
         """Journals a record that does not affect scheduling. Returns the actions that make it durable."""
         self._core.journal(record)
-        return self._answer()
+        return self._take_actions()
 
     def snapshot(self) -> bytes:
         """Returns the serialized ledger. A scheduler that recovers from it has an identical ledger."""
@@ -250,7 +252,7 @@ class Scheduler:
         """Whether any job whose name satisfies ``is_wanted`` has an attempt on a worker, even a cancelled one."""
         return any(is_wanted(attempt.job) for worker in self._core.workers.values() for attempt in worker.attempts)
 
-    def quiet_s(self, now_ns: int, max_s: float) -> float:
+    def next_retry_delay_s(self, now_ns: int, max_s: float) -> float:
         """Returns the seconds until the next retry back-off ends, capped at ``max_s``.
 
         The caller should send :class:`mrcore.scheduler.events.TimePassed` after that time.
@@ -272,16 +274,16 @@ class Scheduler:
         """The number of leases that have expired since this coordinator started."""
         return self._core.lost_count
 
-    def _answer(self) -> list[Action]:
+    def _take_actions(self) -> list[Action]:
         """Returns the accumulated actions and clears the list."""
         actions = self._core.actions
         self._core.actions = []
         return actions
 
 
-def _finish(core: Core, event: of.AttemptFinished) -> None:
+def _on_attempt_finished(core: Core, event: of.AttemptFinished) -> None:
     """Frees a finished attempt's slot and commits its output, or discards the output if the attempt was cancelled."""
-    worker = leases.speaker(core, event.worker, event.generation)
+    worker = leases.validate_sender(core, event.worker, event.generation)
     attempt = worker.attempts.get(event.attempt) if worker is not None else None
     if attempt is None:
         return  # a duplicate or stale message
@@ -302,9 +304,9 @@ def _commit(core: Core, attempt: Attempt, event: of.AttemptFinished) -> None:
     stage = attempt.stage
     worker = attempt.worker
     (job_name, stage_index, task, attempt_number) = attempt.id
-    if stage.job.ledger.options.verify_tasks and not verification.hear(core, attempt, event):
+    if stage.job.ledger.options.verify_tasks and not verification.record_and_verify_answer(core, attempt, event):
         return
-    exceeded_limit = _names_beyond(stage, event.counters) if event.counters else 0
+    exceeded_limit = _exceeded_counter_limit(stage, event.counters) if event.counters else 0
     has_file = event.output_bytes or event.output_check  # otherwise the output is just a number in the result
     holder = worker.name if worker.keeps_outputs and has_file else ""
     counters = {} if exceeded_limit else event.counters
@@ -335,9 +337,9 @@ def _commit(core: Core, attempt: Attempt, event: of.AttemptFinished) -> None:
     stage.failed_on.pop(task, None)
     stage.committed += 1
     stage.log.append(task)
-    stage.durations.append(core.now_ns - speculation.begun(attempt))
+    stage.durations.append(core.now_ns - speculation.effective_start_ns(attempt))
     if exceeded_limit:
-        lifecycle.doom(core, stage.job, f"more than {exceeded_limit} names of counters: use fewer", attempt.id)
+        lifecycle.fail_job(core, stage.job, f"more than {exceeded_limit} names of counters: use fewer", attempt.id)
         return
     if stage.is_final:
         stage.job.unpublished += bool(holder)
@@ -349,16 +351,16 @@ def _commit(core: Core, attempt: Attempt, event: of.AttemptFinished) -> None:
         lifecycle.complete(core, stage)
 
 
-def _names_beyond(stage: Stage, counters: Mapping[str, int]) -> int:
+def _exceeded_counter_limit(stage: Stage, counters: Mapping[str, int]) -> int:
     """Returns the stage's limit on distinct counter names if adding ``counters`` would exceed it, and otherwise 0."""
     existing = stage.ledger.counters
-    limit = min(COUNTERS_MAX, COUNTERS_LEAST + COLUMNS_MAX // stage.spec.tasks)
+    limit = min(COUNTERS_MAX, COUNTERS_GUARANTEED + COLUMNS_MAX // stage.spec.tasks)
     return limit if len(existing) + sum(name not in existing for name in counters) > limit else 0
 
 
-def _fail(core: Core, event: of.AttemptFailed) -> None:
+def _on_attempt_failed(core: Core, event: of.AttemptFailed) -> None:
     """Frees a failed attempt's slot and, unless the attempt was cancelled, applies the policy for its failure."""
-    worker = leases.speaker(core, event.worker, event.generation)
+    worker = leases.validate_sender(core, event.worker, event.generation)
     attempt = worker.attempts.get(event.attempt) if worker is not None else None
     if attempt is None:
         return
@@ -373,13 +375,13 @@ def _fail(core: Core, event: of.AttemptFailed) -> None:
         failures.fail(core, attempt, event.failure, event.text, event.record)
 
 
-def _miss(core: Core, event: of.FetchFailed) -> None:
+def _on_fetch_failed(core: Core, event: of.FetchFailed) -> None:
     """Handles a fetch failure reported by the coordinator or by a worker's current generation."""
-    if not event.worker or leases.speaker(core, event.worker, event.generation) is not None:
+    if not event.worker or leases.validate_sender(core, event.worker, event.generation) is not None:
         losses.report(core, event)
 
 
-def _pass_time(core: Core, event: of.TimePassed) -> None:
+def _on_tick(core: Core, event: of.TimePassed) -> None:
     """Runs the periodic work: lease expiry, retries, timeouts, speculation and preemption."""
     # A late tick means that the coordinator itself stalled, which must not expire the workers' leases.
     late_ns = core.now_ns - core.ticked_ns - core.config.tick_ns
@@ -397,8 +399,8 @@ def _pass_time(core: Core, event: of.TimePassed) -> None:
         core.speculated_ns = core.now_ns
         failures.time_out(core)
         speculation.speculate(core)
-    placement.yield_slots(core)
-    placement.tell_inputs(core)
+    placement.preempt_waiting_attempts(core)
+    placement.send_new_inputs(core)
 
 
 def _release_paused(core: Core) -> None:

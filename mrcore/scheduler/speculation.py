@@ -35,10 +35,10 @@ def speculate(core: Core) -> None:
         if job.ledger.options.speculate:
             for stage in job.stages:
                 if stage.state == stages_of.OPEN and stage.running and not stage.pending:
-                    _double_slow(core, stage)
+                    _speculate_stage(core, stage)
 
 
-def _double_slow(core: Core, stage: Stage) -> None:
+def _speculate_stage(core: Core, stage: Stage) -> None:
     """Starts speculative attempts of a stage's slow tasks, longest remaining time first, up to the job's quota."""
     config = core.config
     job = stage.job
@@ -51,7 +51,7 @@ def _double_slow(core: Core, stage: Stage) -> None:
     slow: list[tuple[int, Attempt]] = []
     for attempts in stage.running.values():
         if len(attempts) == 1 and stage.numbers[attempts[0].id.task] < ATTEMPTS_PER_LIFE:
-            remaining_ns = _left_if_slow(core, stage, attempts[0], median_ns)
+            remaining_ns = _remaining_ns_if_slow(core, stage, attempts[0], median_ns)
             if remaining_ns:
                 slow.append((remaining_ns, attempts[0]))
     free_workers = [worker for worker in core.free.values() if fits(stage, worker)] if slow else []
@@ -68,19 +68,19 @@ def _double_slow(core: Core, stage: Stage) -> None:
                 core.free.pop(worker.name)
 
 
-def begun(attempt: Attempt) -> int:
+def effective_start_ns(attempt: Attempt) -> int:
     """Returns when an attempt could begin its work: the later of its start and the commit of its last input."""
     return max(attempt.started_ns, attempt.stage.opened_ns)
 
 
-def _left_if_slow(core: Core, stage: Stage, attempt: Attempt, median_ns: int) -> int:
+def _remaining_ns_if_slow(core: Core, stage: Stage, attempt: Attempt, median_ns: int) -> int:
     """Returns the estimated remaining time of a slow attempt in nanoseconds, or 0 if the attempt is not slow.
 
     The estimate is extrapolated from the attempt's progress. If that is unknown, or the attempt is far overdue, the
     elapsed time serves as the estimate.
     """
     config = core.config
-    start_ns = begun(attempt)
+    start_ns = effective_start_ns(attempt)
     elapsed_ns = core.now_ns - start_ns
     limit_ns = int(median_ns * config.speculation_slowness)
     if elapsed_ns < max(config.speculation_started_ns, median_ns):

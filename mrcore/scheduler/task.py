@@ -29,7 +29,7 @@ TABLE = Table(
 PENDING, RUNNING, WAITING, COMMITTED, VANISHED = map(
     TABLE.state, ("pending", "running", "waiting", "committed", "vanished")
 )
-STARTED, DOUBLED, LEFT, PUT_BACK, PAUSED, COMMIT, RELEASED, LOST, LOST_UNREAD, WANTED = map(
+STARTED, SPECULATED, LEFT, PUT_BACK, PAUSED, COMMIT, RELEASED, LOST, LOST_UNREAD, WANTED = map(
     TABLE.event,
     (
         "started",

@@ -27,7 +27,7 @@ from mrcore.base.ids import CancelReason
 from mrcore.scheduler import attempt as attempts_of
 from mrcore.scheduler import failures, speculation
 from mrcore.scheduler.checkers import agreeing, draw_lot
-from mrcore.scheduler.lifecycle import doom
+from mrcore.scheduler.lifecycle import fail_job
 from mrcore.scheduler.records import AnswerGiven, WorkerEvicted, WorkerReadmitted
 
 TYPE_CHECKING = False
@@ -44,7 +44,7 @@ def digest_of(event: AttemptFinished) -> bytes:
     return hashlib.blake2b(msgspec.msgpack.encode(fields), digest_size=32).digest()
 
 
-def hear(core: Core, attempt: Attempt, event: AttemptFinished) -> bool:
+def record_and_verify_answer(core: Core, attempt: Attempt, event: AttemptFinished) -> bool:
     """Journals a finished attempt's result and compares it with the results of other workers.
 
     Returns True if a quorum agrees with the result, so that the attempt may be committed. Otherwise the task is
@@ -66,21 +66,21 @@ def hear(core: Core, attempt: Attempt, event: AttemptFinished) -> bool:
     evicted = [worker_name for worker_name, record in ledger.evicted.items() if record.job == job_name]
     # For each answer that could be correct, count the workers that would then be faulty.
     candidates = list(answers) if quorum_digest is None else [quorum_digest]
-    faulty_counts = [len(dict.fromkeys([*evicted, *_differing(answers, digest)])) for digest in candidates]
+    faulty_counts = [len(dict.fromkeys([*evicted, *_dissenting_workers(answers, digest)])) for digest in candidates]
     if min(faulty_counts) > faulty_max:
-        _set_aside(core, attempt)
-        _give_up(core, attempt, answers, evicted)
+        _requeue_for_verification(core, attempt)
+        _fail_nondeterministic_job(core, attempt, answers, evicted)
         return False
     if quorum_digest is not None:
-        for dissenter, (digest, number) in _differing(answers, quorum_digest).items():
+        for dissenter, (digest, number) in _dissenting_workers(answers, quorum_digest).items():
             quorum = tuple([(number, member) for member, number in answers[quorum_digest].items()])
             _evict(core, WorkerEvicted(dissenter, job_name, stage_index, task, number, digest, quorum_digest, quorum))
     if answer_digest != quorum_digest:
-        _set_aside(core, attempt)
+        _requeue_for_verification(core, attempt)
     return answer_digest == quorum_digest
 
 
-def _differing(answers: dict[bytes, dict[str, int]], expected_digest: bytes) -> dict[str, tuple[bytes, int]]:
+def _dissenting_workers(answers: dict[bytes, dict[str, int]], expected_digest: bytes) -> dict[str, tuple[bytes, int]]:
     """Returns (digest, attempt number) for each worker whose answer differs from ``expected_digest``."""
     return {
         worker: (digest, number)
@@ -90,7 +90,7 @@ def _differing(answers: dict[bytes, dict[str, int]], expected_digest: bytes) -> 
     }
 
 
-def _set_aside(core: Core, attempt: Attempt) -> None:
+def _requeue_for_verification(core: Core, attempt: Attempt) -> None:
     """Requeues a task whose result is not confirmed yet, and cancels its other attempts.
 
     The output is discarded, because the attempt that completes the quorum produces its own.
@@ -101,7 +101,7 @@ def _set_aside(core: Core, attempt: Attempt) -> None:
         core.forget(sibling)
         core.cancel(sibling, CancelReason.TWIN_COMMITTED)
     attempt.worker.failures.clear()
-    stage.durations.append(core.now_ns - speculation.begun(attempt))
+    stage.durations.append(core.now_ns - speculation.effective_start_ns(attempt))
     core.put_back(attempt)
     core.discard(attempt)
 
@@ -121,7 +121,9 @@ def _evict(core: Core, record: WorkerEvicted) -> None:
     failures.ban(core, worker)
 
 
-def _give_up(core: Core, attempt: Attempt, answers: dict[bytes, dict[str, int]], evicted: list[str]) -> None:
+def _fail_nondeterministic_job(
+    core: Core, attempt: Attempt, answers: dict[bytes, dict[str, int]], evicted: list[str]
+) -> None:
     """Fails a job whose task is nondeterministic, and readmits the workers that the job has evicted."""
     job = attempt.stage.job
     for worker_name in evicted:
@@ -136,4 +138,4 @@ def _give_up(core: Core, attempt: Attempt, answers: dict[bytes, dict[str, int]],
         "or run the job without --verify-tasks; if it is, more workers are wrong than "
         f"--verify-tasks {job.ledger.options.verify_tasks} protects from"
     )
-    doom(core, job, text, attempt.id)
+    fail_job(core, job, text, attempt.id)

@@ -65,7 +65,7 @@ def why_waiting(core: Core, name: str) -> str:
             if nearest is None or distance < nearest[0]:
                 nearest = distance, worker, need
     if nearest is not None:
-        return _say(*nearest[1:])
+        return _describe_obstacle(*nearest[1:])
     return "there is no worker" if needs else ""
 
 
@@ -87,7 +87,7 @@ def _distance(worker: Worker, need: _Need) -> tuple[int, int]:
     return (0, 0) if worker.state == workers_of.LIVE else (1, 0)
 
 
-def _say(worker: Worker, need: _Need) -> str:
+def _describe_obstacle(worker: Worker, need: _Need) -> str:
     """Returns a message that explains why ``worker``, the closest match, cannot run a task that requires ``need``."""
     name = worker.name
     if need.build not in ("", worker.build):

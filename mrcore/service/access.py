@@ -111,7 +111,7 @@ class Access:
     def __init__(self, database: Database) -> None:
         self._database = database
         self._codes: dict[bytes, tuple[bytes, float]] = {}  # code hash -> (token hash, expiry)
-        self._noted: dict[bytes, float] = {}  # token hash -> when to update ``last_used`` next
+        self._next_usage_update_s: dict[bytes, float] = {}  # token hash -> when to update ``last_used`` next
 
     def by_token(self, secret: str, address: str) -> Caller | None:
         """Returns the caller that a token identifies, or None if the token is invalid."""
@@ -132,8 +132,8 @@ class Access:
         row = self._database.row("SELECT name, scope, expires FROM tokens WHERE hash = ?", token)
         if row is None or (row[2] is not None and row[2] <= time_text()):
             return None
-        if time.monotonic() >= self._noted.get(token, 0.0):
-            self._noted[token] = time.monotonic() + _USED_S
+        if time.monotonic() >= self._next_usage_update_s.get(token, 0.0):
+            self._next_usage_update_s[token] = time.monotonic() + _USED_S
             values = (time_text(), token)
             self._database.write_later(lambda db: db.execute("UPDATE tokens SET last_used = ? WHERE hash = ?", values))
         return Caller(row[0], row[1], token, address)

@@ -19,7 +19,7 @@ from mrcore.base.urls import (
     is_http,
     is_under_url,
     is_url,
-    refuse_folded,
+    refuse_collapsed_url,
     refuse_url,
     split_url,
     without_secrets,
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 
-class Allowed:
+class AllowedPaths:
     """Resolves submitted paths and URLs, and rejects those outside the allowed roots.
 
     Args:
@@ -49,7 +49,7 @@ class Allowed:
         self._takes_urls = takes_urls
         self.folders = [root for root in roots if not is_url(root)]
         self.prefixes = [root for root in self.roots if is_url(root)]
-        self._own = os.path.realpath(os.fsdecode(os.path.dirname(jobs_folder())))
+        self._state_dir = os.path.realpath(os.fsdecode(os.path.dirname(jobs_folder())))
 
     def resolve(self, raw_path: str) -> str:
         """Returns a submitted path with symlinks resolved, or a normalized URL. The target need not exist.
@@ -67,11 +67,11 @@ class Allowed:
                 refuse_url(raw_path, "a file or folder of a stream")
             if is_url(raw_path):
                 return self._resolve_url(_plain_url(raw_path))
-            refuse_folded(raw_path)
+            refuse_collapsed_url(raw_path)
         except UsageError as error:
             raise bad_request(str(error)) from None
         if not self.folders:
-            raise self._outside(raw_path)
+            raise self._outside_roots_error(raw_path)
         path = os.path.realpath(os.path.join(self.folders[0], raw_path))
         self._check(path, raw_path)
         return path
@@ -81,12 +81,12 @@ class Allowed:
         for prefix in sorted(self.prefixes, key=lambda prefix: -len(prefix.partition("://")[2])):
             if is_under_url(canonical_url(url), canonical_url(prefix)):
                 return f"{prefix.partition('://')[0]}://{url.partition('://')[2]}"
-        raise self._outside(url)
+        raise self._outside_roots_error(url)
 
     def resolve_output(self, raw_path: str) -> str:
         """Resolves an output path. A job may replace its output, so roots and parents of the state are rejected."""
         path = self.resolve(raw_path)
-        if path in self.folders or path.rstrip("/") in self.prefixes or is_under(self._own, path):
+        if path in self.folders or path.rstrip("/") in self.prefixes or is_under(self._state_dir, path):
             raise Refusal(
                 403,
                 "not_allowed",
@@ -115,12 +115,12 @@ class Allowed:
         return fd
 
     def _check(self, path: str, raw_path: str) -> None:
-        if is_under(path, self._own):
+        if is_under(path, self._state_dir):
             raise Refusal(403, "not_allowed", f"not allowed: {raw_path}: the service keeps its state there")
         if not any(is_under(path, root) for root in self.folders):
-            raise self._outside(raw_path)
+            raise self._outside_roots_error(raw_path)
 
-    def _outside(self, raw_path: str) -> Refusal:
+    def _outside_roots_error(self, raw_path: str) -> Refusal:
         roots = self.roots if self._takes_urls else self.folders
         remedy = f"name a path under {', '.join(roots)}, or ask" if roots else "ask"
         return Refusal(

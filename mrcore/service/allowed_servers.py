@@ -76,7 +76,7 @@ class AllowedServers:
             is_allowed = url.topic == root.topic if root.topic else not url.topic.startswith("_")
             if is_allowed and all(broker in root.brokers for broker in url.brokers):
                 return str(url)
-        raise self._outside(str(url), "kafka://")
+        raise self._outside_roots_error(str(url), "kafka://")
 
     def output(self, given: str, table: object) -> str:
         """Checks that an output topic or database table is allowed, and returns the URL that the job should use."""
@@ -93,13 +93,13 @@ class AllowedServers:
         for root in self._databases:
             if _is_same_database(url, root) and (str(table) == unquote(root.below) if root.below else is_ordinary):
                 return root.dsn
-        raise self._outside(f"table {table} of {url.dsn}", "postgresql://")
+        raise self._outside_roots_error(f"table {table} of {url.dsn}", "postgresql://")
 
     def registry(self, url: str) -> str:
         """Checks that a schema registry is allowed, and returns its URL."""
         check_registry(url)
         if REGISTRY + url.rstrip("/") not in self.roots:
-            raise self._outside(REGISTRY + url, REGISTRY)
+            raise self._outside_roots_error(REGISTRY + url, REGISTRY)
         return url.rstrip("/")
 
     def group(self, name: str) -> str:
@@ -108,7 +108,7 @@ class AllowedServers:
             raise Refusal(403, "not_allowed", f"not allowed: group {name}: begin its name with {GROUP_PREFIX!r}")
         return name
 
-    def _outside(self, subject: str, scheme: str) -> Refusal:
+    def _outside_roots_error(self, subject: str, scheme: str) -> Refusal:
         roots = [root for root in self.roots if root.startswith(scheme)]
         remedy = f"use {' or '.join(roots)}, or ask" if roots else "ask"
         return Refusal(

@@ -12,7 +12,7 @@ from starlette.routing import Route, Router
 from mrcore.service.access import Caller
 from mrcore.service.gate import HEADERS, address_of
 from mrcore.service.openapi import PROBLEM, document_of
-from mrcore.service.operations import Call, Performer
+from mrcore.service.operations import Call, OperationHandler
 from mrcore.service.refusal import Refusal, disk_refusal
 from mrcore.service.routes import cluster, health, jobs, live, outputs, pages, streams, tasks, tokens, views
 
@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from mrcore.service.operations import Operation
     from mrcore.service.parts import Service
 
-_NOUNS = (jobs, tasks, outputs, live, streams, views, cluster, tokens, health, pages)
-OPERATIONS = tuple(operation for noun in _NOUNS for operation in noun.OPERATIONS)
+_ROUTE_MODULES = (jobs, tasks, outputs, live, streams, views, cluster, tokens, health, pages)
+OPERATIONS = tuple(operation for noun in _ROUTE_MODULES for operation in noun.OPERATIONS)
 # Exempt from the Host check: probes may use any address, and the responses reveal nothing.
 _ANY_HOST = ("/healthz", "/readyz")
 
@@ -37,19 +37,19 @@ def make_app(service: Service) -> Router:
     # The router tries paths in order, and views get the most requests.
     paths = dict.fromkeys([operation.path for operation in (*views.OPERATIONS, *OPERATIONS)])
     routes = [
-        Route(path, _Path(service, path, [operation for operation in OPERATIONS if operation.path == path]))
+        Route(path, _PathHandler(service, path, [operation for operation in OPERATIONS if operation.path == path]))
         for path in paths
     ]
-    return Router(routes, redirect_slashes=False, default=_Path(service, "", ()))
+    return Router(routes, redirect_slashes=False, default=_PathHandler(service, "", ()))
 
 
-class _Path:
+class _PathHandler:
     """Handles all requests for one path. With no operations, it is the fallback for unknown paths."""
 
     def __init__(self, service: Service, path: str, operations: Sequence[Operation]) -> None:
         self._service = service
         self._path = path
-        self._performers = {operation.method: Performer(operation) for operation in operations}
+        self._performers = {operation.method: OperationHandler(operation) for operation in operations}
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive)
@@ -79,7 +79,7 @@ class _Path:
     async def _answer(self, request: Request) -> Response:
         gate = self._service.gate
         if self._path not in _ANY_HOST:
-            gate.check_place(request)
+            gate.check_host_and_origin(request)
         performer = self._performers.get("GET" if request.method == "HEAD" else request.method)
         if performer is None:
             gate.admit(request, "viewer")
@@ -93,6 +93,6 @@ class _Path:
 
     def _refuse(self, request: Request, refusal: Refusal) -> Response:
         problem = refusal.problem
-        if problem.status == 401 and self._path in pages.OPENED:
+        if problem.status == 401 and self._path in pages.BROWSER_PATHS:
             return pages.sign_in_page(problem.detail if self._path == pages.LOGIN else "")
         return Response(msgspec.json.encode(problem), problem.status, refusal.headers, PROBLEM)

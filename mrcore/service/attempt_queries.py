@@ -11,7 +11,16 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from mrcore.service.attempt_table import COMMITTED, FAILED, LOST, OUTCOMES, SPECULATIVE, STANDS, AttemptTable, StageRows
+from mrcore.service.attempt_table import (
+    COMMITTED,
+    FAILED,
+    LOST,
+    OUTCOMES,
+    SPECULATIVE,
+    REPRESENTATIVE,
+    AttemptTable,
+    StageRows,
+)
 from mrcore.service.event_tail import Line
 from mrcore.service.task_messages import Attempt, AttemptFilter, Bar, Sample, Stage, Timeline, Window
 
@@ -61,7 +70,7 @@ def find_rows(table: AttemptTable, query: AttemptFilter, *, tasks: bool) -> tupl
     total = 0
     cursor_key = None if query.cursor is None else np.uint64(int(query.cursor, 16))
     for piece in _pieces(len(table)):
-        rows = np.flatnonzero(_fits(table, piece, query, tasks=tasks)) + piece.start
+        rows = np.flatnonzero(_filter_mask(table, piece, query, tasks=tasks)) + piece.start
         total += len(rows)
         keys = _keys(table, rows, query.sort)
         keys = keys if cursor_key is None else keys[keys < cursor_key]
@@ -74,11 +83,11 @@ def find_rows(table: AttemptTable, query: AttemptFilter, *, tasks: bool) -> tupl
     return page_rows, f"{page[-1]:x}" if len(sorted_keys) > query.limit else None, total
 
 
-def _fits(table: AttemptTable, piece: slice, query: AttemptFilter, *, tasks: bool) -> Column:
+def _filter_mask(table: AttemptTable, piece: slice, query: AttemptFilter, *, tasks: bool) -> Column:
     """Returns a boolean mask of the rows in ``piece`` that match the filter."""
     mask = np.ones(piece.stop - piece.start, bool)
     if tasks:
-        mask &= (_column(table.flags)[piece] & STANDS) != 0
+        mask &= (_column(table.flags)[piece] & REPRESENTATIVE) != 0
     if query.state is not None:
         mask &= _column(table.outcome)[piece] == OUTCOMES.index(query.state)
     if query.phase is not None:
@@ -110,7 +119,7 @@ def attempts_of(table: AttemptTable, rows: list[int]) -> list[Attempt]:
     """Returns the full description of the attempts in the given rows. Reads one line of the event log per row."""
     lines = table.tail.lines_at([table.offset[row] for row in rows])
     stages = dict.fromkeys([table.stage[row] for row in rows])
-    medians = {number: _usual(table, table.stages[number]) for number in stages}
+    medians = {number: _stage_medians(table, table.stages[number]) for number in stages}
     attempts = []
     for row, line in zip(rows, lines, strict=True):
         stage = table.stages[table.stage[row]]
@@ -147,7 +156,7 @@ def notes_of(table: AttemptTable, row: int) -> list[Line]:
 # ---- stages ---------------------------------------------------------------------------------------
 
 
-class _Usual(NamedTuple):
+class _StageMedians(NamedTuple):
     """Medians of a stage's committed attempts. ``by_worker`` has the mean seconds of workers with three or more."""
 
     seconds: float
@@ -155,22 +164,22 @@ class _Usual(NamedTuple):
     by_worker: dict[int, float]
 
 
-def _usual(table: AttemptTable, stage: StageRows) -> _Usual:
+def _stage_medians(table: AttemptTable, stage: StageRows) -> _StageMedians:
     """Returns the medians of a stage's committed attempts, from a sample of at most ``SAMPLE_ROWS`` tasks."""
-    task_rows = _column(stage.standing)[:: 1 + len(stage.standing) // SAMPLE_ROWS]
+    task_rows = _column(stage.representative_rows)[:: 1 + len(stage.representative_rows) // SAMPLE_ROWS]
     rows = task_rows[task_rows > 0] - 1
     rows = rows[_column(table.outcome)[rows] == COMMITTED]
     if not len(rows):
-        return _Usual(0.0, 0.0, {})
+        return _StageMedians(0.0, 0.0, {})
     seconds = _column(table.seconds)[rows]
     workers = _column(table.worker)[rows]
     counts = np.bincount(workers)
     sums = np.bincount(workers, seconds)
     means = {worker: float(sums[worker] / counts[worker]) for worker in np.flatnonzero(counts >= 3).tolist()}
-    return _Usual(float(np.median(seconds)), float(np.median(_column(table.bytes_in)[rows])), means)
+    return _StageMedians(float(np.median(seconds)), float(np.median(_column(table.bytes_in)[rows])), means)
 
 
-def _why_slow(table: AttemptTable, row: int, line: Line, medians: _Usual) -> list[str]:
+def _why_slow(table: AttemptTable, row: int, line: Line, medians: _StageMedians) -> list[str]:
     """Returns how much slower than the median an attempt was, and the likely causes; empty if it was not slow."""
     seconds = table.seconds[row]
     worker = table.worker[row]
@@ -191,8 +200,8 @@ def _why_slow(table: AttemptTable, row: int, line: Line, medians: _Usual) -> lis
 
 def stage_of(table: AttemptTable, stage: StageRows) -> Stage:
     """Returns the statistics of a stage: progress, medians and input skew."""
-    medians = _usual(table, stage)
-    task_rows = _column(stage.standing)
+    medians = _stage_medians(table, stage)
+    task_rows = _column(stage.representative_rows)
     edges = np.linspace(0, len(task_rows), min(len(task_rows), PARTITIONS_MAX) + 1).astype(int).tolist()
     sizes = _column(table.bytes_in)
     groups = (task_rows[start:stop] for start, stop in itertools.pairwise(edges))
@@ -265,8 +274,8 @@ def timeline_of(table: AttemptTable, window: Window) -> Timeline:
             end = end[inside]
             lane = lane[inside]
         base = (lane if len(table.workers) <= lanes else lane % lanes).astype(np.intp) * (columns + 1)
-        steps += np.bincount(base + _place(start, first, scale, columns), minlength=len(steps))
-        steps -= np.bincount(base + _place(end, first, scale, columns) + 1, minlength=len(steps))
+        steps += np.bincount(base + _time_columns(start, first, scale, columns), minlength=len(steps))
+        steps -= np.bincount(base + _time_columns(end, first, scale, columns) + 1, minlength=len(steps))
     is_crowded = total > BARS_MAX
     cells = steps.reshape(lanes, columns + 1).cumsum(axis=1)[:, :columns].tolist() if is_crowded else []
     return Timeline(
@@ -282,7 +291,7 @@ def timeline_of(table: AttemptTable, window: Window) -> Timeline:
     )
 
 
-def _place(times: Column, first: float, scale: float, columns: int) -> Column:
+def _time_columns(times: Column, first: float, scale: float, columns: int) -> Column:
     """Returns the timeline column of each time, clamped to the window."""
     positions: Column = times - first
     positions *= scale

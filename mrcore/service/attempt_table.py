@@ -22,7 +22,7 @@ OUTCOMES: tuple[Outcome, ...] = get_args(Outcome)
 RUNNING, COMMITTED, FAILED, LOST = range(4)
 UNKNOWN = OUTCOMES.index("unknown")
 SPECULATIVE = 1
-STANDS = 2
+REPRESENTATIVE = 2
 """Row flags. A task's representative attempt is its committed attempt, or else its latest."""
 NAMES_MAX = 0xFFFF  # limit for stages, and for workers
 TASKS_MAX = 1 << 24
@@ -37,7 +37,7 @@ class StageRows:
     """The summary of a stage, and the index from its tasks to rows.
 
     Attributes:
-        standing: for each task, the row of its representative attempt plus one, or 0 if it has not started.
+        representative_rows: for each task, the row of its representative attempt plus one, or 0 if it has not started.
         outcomes: the number of attempts with each outcome.
     """
 
@@ -50,7 +50,7 @@ class StageRows:
         self.plan_stage = line.plan_stage
         self.start_s = line.t / 1e9
         self.end_s = self.start_s
-        self.standing = array("I")
+        self.representative_rows = array("I")
         self.outcomes = [0] * len(OUTCOMES)
         self.done = 0
 
@@ -89,7 +89,7 @@ class AttemptTable:
         self.end_s = 0.0
         # Recently ended attempts, since a note may follow the end event.
         self._recent: collections.deque[tuple[str, int]] = collections.deque(maxlen=64)
-        self._tasks = 0  # total length of ``standing`` over all stages
+        self._tasks = 0  # total length of ``representative_rows`` over all stages
 
     def __len__(self) -> int:
         return len(self.start)
@@ -112,7 +112,7 @@ class AttemptTable:
             else:
                 self._other(offset, line)
 
-    def settle(self, now_s: float | None) -> None:
+    def update_open_attempts(self, now_s: float | None) -> None:
         """Extends the duration of unfinished attempts to ``now_s``.
 
         None means that the job has ended. Once all events are read, such attempts then get the outcome ``unknown``.
@@ -134,7 +134,7 @@ class AttemptTable:
     def _start(self, offset: int, line: Line) -> None:
         """Appends a row for the start event of an attempt."""
         location = self.row_of(line.attempt.rpartition(".")[0])
-        if location is None or not self._make_room(*location):
+        if location is None or not self._reserve_task(*location):
             return
         (stage, task) = location
         row = len(self.start)
@@ -154,26 +154,26 @@ class AttemptTable:
         stage.outcomes[RUNNING] += 1
         self.workers[worker].attempts += 1
         self.workers[worker].running += 1
-        if not stage.standing[task] or self.outcome[stage.standing[task] - 1] != COMMITTED:
-            self._stand(stage, row)
+        if not stage.representative_rows[task] or self.outcome[stage.representative_rows[task] - 1] != COMMITTED:
+            self._set_representative(stage, row)
 
-    def _make_room(self, stage: StageRows, task: int) -> bool:
+    def _reserve_task(self, stage: StageRows, task: int) -> bool:
         """Grows a stage's index to include a task. Returns False for a number so large that it must be corrupt."""
-        missing = task + 1 - len(stage.standing)
+        missing = task + 1 - len(stage.representative_rows)
         if missing > 0:
             if self._tasks + missing > TASKS_MAX:
                 return False
-            stage.standing.frombytes(bytes(missing * stage.standing.itemsize))
+            stage.representative_rows.frombytes(bytes(missing * stage.representative_rows.itemsize))
             self._tasks += missing
         return True
 
-    def _stand(self, stage: StageRows, row: int) -> None:
+    def _set_representative(self, stage: StageRows, row: int) -> None:
         """Makes the attempt in ``row`` represent its task, replacing the previous representative."""
         task = self.task[row]
-        if previous := stage.standing[task]:
-            self.flags[previous - 1] &= ~STANDS
-        stage.standing[task] = row + 1
-        self.flags[row] |= STANDS
+        if previous := stage.representative_rows[task]:
+            self.flags[previous - 1] &= ~REPRESENTATIVE
+        stage.representative_rows[task] = row + 1
+        self.flags[row] |= REPRESENTATIVE
 
     def _end(self, offset: int, line: Line) -> None:
         """Records the duration, outcome and error from the end event of an attempt."""
@@ -187,8 +187,8 @@ class AttemptTable:
         self.offset[row] = offset
         stage.end_s = self.last_s
         if outcome == COMMITTED:
-            stage.done += self.outcome[stage.standing[self.task[row]] - 1] != COMMITTED
-            self._stand(stage, row)
+            stage.done += self.outcome[stage.representative_rows[self.task[row]] - 1] != COMMITTED
+            self._set_representative(stage, row)
         self._close(row, outcome)
         self._recent.append((line.attempt, row))
         if line.error and (line.error in self.errors or len(self.errors) < ERRORS_MAX):

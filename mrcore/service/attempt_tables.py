@@ -38,8 +38,8 @@ class AttemptTables:
                 self._readers[record.id] = asyncio.create_task(self._read(record.id, table))
         if (reader := self._readers.get(record.id)) is not None:
             await asyncio.wait([reader], timeout=WAIT_S)
-        self._make_room()
-        table.settle(record.elapsed_s(RUNNING) if is_running or record.id in self._readers else None)
+        self._evict()
+        table.update_open_attempts(record.elapsed_s(RUNNING) if is_running or record.id in self._readers else None)
         return table
 
     async def _read(self, job_id: str, table: AttemptTable) -> None:
@@ -50,12 +50,12 @@ class AttemptTables:
                 table.read_more()
                 await asyncio.sleep(0)
                 if time.monotonic() > last_eviction_s + 0.1:
-                    self._make_room()
+                    self._evict()
                     last_eviction_s = time.monotonic()
         finally:
             del self._readers[job_id]
 
-    def _make_room(self) -> None:
+    def _evict(self) -> None:
         tables = self._tables
         while len(tables) > TABLES_MAX or (len(tables) > 1 and sum(map(len, tables.values())) > ROWS_MAX):
             del tables[next(iter(tables))]

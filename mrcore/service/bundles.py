@@ -73,7 +73,7 @@ class Bundles:
     @contextlib.contextmanager
     def upload(self) -> Iterator[Upload]:
         """Yields an upload to write a blob into. It is deleted on exit, unless :meth:`keep` was called."""
-        self._check_room(0)
+        self._check_capacity(0)
         upload = Upload(self._blobs)
         try:
             yield upload
@@ -116,11 +116,11 @@ class Bundles:
             name = os.path.basename(path) + ("" if is_zip else f"-{zlib.crc32(file.encode()):08x}")
             folder = os.path.join(self._code, name)
             if not os.path.isdir(folder):
-                self._make(folder, path, None if is_zip else file)
+                self._unpack_atomically(folder, path, None if is_zip else file)
             os.utime(folder)
         return folder
 
-    def _make(self, folder: str, blob: str, file: str | None) -> None:
+    def _unpack_atomically(self, folder: str, blob: str, file: str | None) -> None:
         """Unzips a blob, or copies it as ``file``, into a temporary directory, which is then synced and renamed."""
         temp_dir = tempfile.mkdtemp(dir=self._code, prefix=".")
         try:
@@ -128,7 +128,7 @@ class Bundles:
                 self._unzip(blob, temp_dir)
             else:
                 _check_name(file)
-                self._check_room(os.path.getsize(blob))
+                self._check_capacity(os.path.getsize(blob))
                 os.makedirs(os.path.dirname(target := os.path.join(temp_dir, file)), exist_ok=True)
                 shutil.copyfile(blob, target)
             for directory, _, names in os.walk(temp_dir):
@@ -146,14 +146,14 @@ class Bundles:
             raise _unsafe(f"it has more than {ENTRIES_MAX:,} entries")
         try:
             with zipfile.ZipFile(blob) as archive:
-                self._check_room(_checked_size(archive.infolist(), os.path.getsize(blob)))
+                self._check_capacity(_checked_size(archive.infolist(), os.path.getsize(blob)))
                 archive.extractall(folder)  # it reads no more of an entry than its stated size, and checks its CRC
         except (zipfile.BadZipFile, zlib.error, EOFError, ValueError, NotImplementedError) as error:
             raise _unsafe(f"it is damaged: {error}") from error
         except (FileExistsError, NotADirectoryError, IsADirectoryError) as error:
             raise _unsafe("a file and a folder have the same name") from error
 
-    def _check_room(self, size: int) -> None:
+    def _check_capacity(self, size: int) -> None:
         if self._bytes + size > ALL_BYTES_MAX:
             raise Refusal(
                 507,

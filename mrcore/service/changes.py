@@ -30,36 +30,36 @@ class Changes:
     """
 
     def __init__(self) -> None:
-        self._life = os.urandom(4).hex()  # invalidates event IDs from before a restart
+        self._instance_id = os.urandom(4).hex()  # invalidates event IDs from before a restart
         self._events: OrderedDict[str, tuple[int, bytes]] = OrderedDict()  # by job, the newest last
-        self._forgotten = 0
+        self._last_evicted_number = 0
         self.number = 0
         self._changed = asyncio.Event()
         self.is_closed = False
 
-    def tell(self, job_id: str, kind: str, content: object) -> None:
+    def publish(self, job_id: str, kind: str, content: object) -> None:
         """Publishes an event about a job, replacing its previous event, and wakes the listeners."""
         self.number += 1
         self._events[job_id] = self.number, self.frame(kind, content)
         self._events.move_to_end(job_id)
         if len(self._events) > KEPT_MAX:
-            self._forgotten = self._events.popitem(last=False)[1][0]
+            self._last_evicted_number = self._events.popitem(last=False)[1][0]
         self._wake()
 
     def frame(self, kind: str, content: object) -> bytes:
         """Encodes a server-sent event with the current sequence number."""
-        head = f"id: {self._life}-{self.number}\nevent: {kind}\ndata: "
+        head = f"id: {self._instance_id}-{self.number}\nevent: {kind}\ndata: "
         return head.encode() + msgspec.json.encode(content) + b"\n\n"
 
     def number_of(self, last_event_id: str) -> int | None:
         """Returns the sequence number in an event ID, or None if this service instance did not issue the ID."""
         instance_id, _, number = last_event_id.partition("-")
-        is_ours = instance_id == self._life and number.isascii() and number.isdigit() and len(number) < 20
+        is_ours = instance_id == self._instance_id and number.isascii() and number.isdigit() and len(number) < 20
         return int(number) if is_ours and int(number) <= self.number else None
 
     def since(self, number: int, jobs: Collection[str]) -> bytes | None:
         """Returns the encoded events after ``number`` for ``jobs`` (all if empty), or None if some were evicted."""
-        if number < self._forgotten:
+        if number < self._last_evicted_number:
             return None
         frames = []
         for job_id, (event_number, frame) in reversed(self._events.items()):

@@ -22,8 +22,8 @@ EVERY_S = 2.0
 IDLE_S = 30.0
 """The command's polling interval, and how long it keeps running after the last request."""
 FRESH_S = 6.0
-PATIENCE_S = 8.0
-"""If the latest snapshot is older than ``FRESH_S``, a caller waits up to ``PATIENCE_S`` for a new one."""
+SNAPSHOT_TIMEOUT_S = 8.0
+"""If the latest snapshot is older than ``FRESH_S``, a caller waits up to ``SNAPSHOT_TIMEOUT_S`` for a new one."""
 LINE_BYTES_MAX = 64 << 20
 _Time = Annotated[float, msgspec.Meta(ge=0, le=1e11)]
 
@@ -98,28 +98,28 @@ class ClusterWatch:
     def __init__(self, options: tuple[str, ...]) -> None:
         self._options = options
         self._wanted = asyncio.Event()
-        self._heard = asyncio.Event()
+        self._snapshot_arrived = asyncio.Event()
         self._last: Look | None = None
-        self._heard_s = 0.0
-        self._looked_s = 0.0
+        self._last_snapshot_s = 0.0
+        self._last_request_s = 0.0
 
-    async def look(self) -> Look:
+    async def snapshot(self) -> Look:
         """Returns a snapshot of the cluster that is at most a few seconds old.
 
         Raises:
             Refusal: the cluster does not respond.
         """
-        self._looked_s = time.monotonic()
+        self._last_request_s = time.monotonic()
         last = self._last
         self._wanted.set()
-        if last is None or self._looked_s - self._heard_s > FRESH_S:
+        if last is None or self._last_request_s - self._last_snapshot_s > FRESH_S:
             last = None
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(PATIENCE_S):
-                    await self._heard.wait()
+                async with asyncio.timeout(SNAPSHOT_TIMEOUT_S):
+                    await self._snapshot_arrived.wait()
                 last = self._last
         if last is None or last.error:
-            cause = last.error if last else f"no answer within {PATIENCE_S:g} s: see 'mrcore cluster show'"
+            cause = last.error if last else f"no answer within {SNAPSHOT_TIMEOUT_S:g} s: see 'mrcore cluster show'"
             raise Refusal(502, "cluster_unreachable", f"cannot see the cluster: {cause}", {"Retry-After": "5"})
         return last
 
@@ -131,9 +131,9 @@ class ClusterWatch:
             except OSError as error:
                 failure = f"cannot start a process: {reason(error)}: try again"
             if failure:
-                self._hear(Look(error=failure))
+                self._publish(Look(error=failure))
                 await asyncio.sleep(EVERY_S)
-            if time.monotonic() - self._looked_s > PATIENCE_S:  # otherwise a caller may still be waiting
+            if time.monotonic() - self._last_request_s > SNAPSHOT_TIMEOUT_S:  # otherwise a caller may still be waiting
                 self._wanted.clear()
 
     async def _follow(self) -> str:
@@ -155,13 +155,13 @@ class ClusterWatch:
         assert process.stdout is not None
         last_message = "'mrcore cluster watch' has ended: try again"
         try:
-            while time.monotonic() - self._looked_s < IDLE_S:
+            while time.monotonic() - self._last_request_s < IDLE_S:
                 async with asyncio.timeout(IDLE_S):
                     line = await process.stdout.readline()
                 if not line:
                     return last_message
                 if line.startswith(b"{"):
-                    self._hear(msgspec.json.decode(line, type=Look))
+                    self._publish(msgspec.json.decode(line, type=Look))
                 else:
                     last_message = line.decode(errors="replace").strip().removeprefix("mrcore: ") or last_message
         except (TimeoutError, ValueError, msgspec.MsgspecError) as error:
@@ -172,8 +172,8 @@ class ClusterWatch:
             await process.communicate()
         return ""
 
-    def _hear(self, snapshot: Look) -> None:
+    def _publish(self, snapshot: Look) -> None:
         self._last = snapshot
-        self._heard_s = time.monotonic()
-        self._heard.set()  # wakes all current waiters
-        self._heard.clear()
+        self._last_snapshot_s = time.monotonic()
+        self._snapshot_arrived.set()  # wakes all current waiters
+        self._snapshot_arrived.clear()

@@ -14,12 +14,12 @@ from mrcore.base.config import parse_size, show_size
 from mrcore.base.server_urls import server_kind
 from mrcore.base.urls import has_secret, is_url
 from mrcore.errors import UsageError, did_you_mean
-from mrcore.service.allowed import Allowed, is_under
+from mrcore.service.allowed import AllowedPaths, is_under
 from mrcore.service.option_paths import values_of
-from mrcore.service.output_checks import check_place
+from mrcore.service.output_checks import check_may_write
 from mrcore.service.refusal import Refusal, bad_request
 from mrcore.storage.inputs.attachments import files_of, variables_of
-from mrcore.storage.outputs.output_guard import is_job_running, job_is_running
+from mrcore.storage.outputs.output_guard import is_job_running, running_job_error
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -40,12 +40,12 @@ FILE_VERBS = ("run", "score", "rewrite")
 WORDS_BYTES_MAX = 1 << 20
 # No ".." segments: the command prefers a local directory with this name, if there is one.
 _DATASET = re.compile(r"cluster:(?!.*/\.\.(?:/|$))[^/].*", re.DOTALL)
-_OF_STORES = re.compile(
+_STORE_VARIABLES = re.compile(
     r"(?i)(AWS|AZURE|BOTO|FSSPEC|GCE|GOOGLE|HADOOP|HDFS|HF|IDENTITY|MSI|SSL_CERT)_.*|.*_(PROXY|CA_BUNDLE)"
     r"|(XDG_CONFIG_)?HOME"
 )
 """Environment variables that could make an object store client send the service's credentials elsewhere."""
-_OF_SERVERS = re.compile(r"(?i)PG.*|MRCORE_KAFKA_CONFIG|KRB5.*|(OPEN)?SSL_.*|.*_(PROXY|CA_BUNDLE)|HOME")
+_SERVER_VARIABLES = re.compile(r"(?i)PG.*|MRCORE_KAFKA_CONFIG|KRB5.*|(OPEN)?SSL_.*|.*_(PROXY|CA_BUNDLE)|HOME")
 """Environment variables that could redirect the clients of brokers, registries and databases."""
 # Variables with which submitters supply their own store credentials, which is allowed.
 _OWN_KEYS = re.compile(r".*_(KEY|KEY_ID|TOKEN)")
@@ -62,7 +62,7 @@ class CommandLines:
     def __init__(self, settings: Settings, bundles: Bundles) -> None:
         self._settings = settings
         self._bundles = bundles
-        self.allowed = Allowed(settings.roots, takes_urls=self.takes_urls)
+        self.allowed = AllowedPaths(settings.roots, takes_urls=self.takes_urls)
 
     def of(self, job: Submission, who: Submitter) -> tuple[list[str], int]:
         """Returns a job's command-line arguments, and the bytes of memory to reserve for it on this machine."""
@@ -89,7 +89,7 @@ class CommandLines:
             self._check_written_folders(job, verb_options, who)
             words += [f"--memory={memory}"] if memory else []
             words += [] if is_local else ["--executor=cluster", *settings.cluster]
-            words += self._places(job, verb_options, is_local=is_local)
+            words += self._positional_arguments(job, verb_options, is_local=is_local)
             if any("\0" in word for word in words) or sum(map(len, words)) > WORDS_BYTES_MAX:
                 raise UsageError("the command contains a NUL or exceeds 1 MiB: name a directory instead of its files")
             inputs = settings.grammar.check(words)
@@ -187,15 +187,15 @@ class CommandLines:
         replaces = bool(job.options.get("overwrite") or job.options.get("resume"))
         if not is_local and _DATASET.fullmatch(raw_path):
             if replaces:  # otherwise only the cluster knows whether the name is free
-                check_place(submitter, raw_path)
+                check_may_write(submitter, raw_path)
             return raw_path
         path = self.allowed.resolve_output(raw_path)
         if is_url(path):  # only the job can check whether the objects exist, and so still have an owner
             return path
-        check_place(submitter, path, replaces=replaces)
+        check_may_write(submitter, path, replaces=replaces)
         # With overwrite or resume, the other job may have ended by the time this one starts.
         if not replaces and is_job_running(os.fsencode(path)):
-            error = job_is_running(os.fsencode(raw_path), "output", "the option overwrite")
+            error = running_job_error(os.fsencode(raw_path), "output", "the option overwrite")
             raise Refusal(409, "output_exists", str(error))
         if not replaces and _has_content(path):
             remedy = "name another output, or replace this one with the option overwrite"
@@ -203,7 +203,9 @@ class CommandLines:
         # The slash marks a name such as counts.txt as a directory.
         return path + ("/" if raw_path.endswith("/") else "")
 
-    def _places(self, job: Submission, verb_options: Mapping[str, Option], *, is_local: bool) -> list[str]:
+    def _positional_arguments(
+        self, job: Submission, verb_options: Mapping[str, Option], *, is_local: bool
+    ) -> list[str]:
         """Returns the end of the command line: attachments, the job file, inputs and other positional arguments."""
         words = [str(job.options.get(name, "")) for name, option in verb_options.items() if not option.flag]
         if not all(word.isascii() and word.isdigit() for word in words):
@@ -267,9 +269,9 @@ class CommandLines:
             self.check_bundles()  # variables such as LD_PRELOAD would run any code
         remedy = "remove it, or give the value to your code under another name"
         for name in job.env:
-            if self.allowed.prefixes and _OF_STORES.fullmatch(name) and not _OWN_KEYS.fullmatch(name):
+            if self.allowed.prefixes and _STORE_VARIABLES.fullmatch(name) and not _OWN_KEYS.fullmatch(name):
                 raise UsageError(f"the variable {name} could change how the service reaches its stores: {remedy}")
-            if self.allowed.servers.roots and _OF_SERVERS.fullmatch(name):
+            if self.allowed.servers.roots and _SERVER_VARIABLES.fullmatch(name):
                 raise UsageError(f"the variable {name} could change how the service reaches its servers: {remedy}")
         paths = []
         for name in job.files:

@@ -17,15 +17,15 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-ASKED_MAX = 2
+CONCURRENT_MAX = 2
 WAITING_MAX = 30
 """The maximum number of short commands that run at once, and that wait to run."""
-ANSWER_S = 300.0
+COMMAND_TIMEOUT_S = 300.0
 _ERROR_BYTES = 4096
 _POLL_S = 0.05  # where the system has no pidfds
 
 
-def start_apart(
+def start_detached(
     arguments: Sequence[str], stdin_data: bytes, folder: str, on_exit: Callable[[int], None]
 ) -> subprocess.Popen[bytes]:
     """Starts Python in a new session, so that signals for the service do not reach it.
@@ -82,10 +82,10 @@ class Commands:
     """Runs ``mrcore`` commands with limited concurrency, for responses that only the command can produce."""
 
     def __init__(self) -> None:
-        self._turns = asyncio.Semaphore(ASKED_MAX)
-        self._asked = 0
+        self._semaphore = asyncio.Semaphore(CONCURRENT_MAX)
+        self._pending_count = 0
 
-    async def ask(self, *words: str, with_notes: bool = False, seconds: float = ANSWER_S) -> int:
+    async def ask(self, *words: str, with_notes: bool = False, seconds: float = COMMAND_TIMEOUT_S) -> int:
         """Runs ``mrcore WORDS`` and returns the descriptor of a temporary file with its output. The caller closes it.
 
         Args:
@@ -94,7 +94,7 @@ class Commands:
         Raises:
             Refusal: the command failed or timed out; the detail is its error message.
         """
-        if self._asked >= ASKED_MAX + WAITING_MAX:  # includes requests whose client has disconnected
+        if self._pending_count >= CONCURRENT_MAX + WAITING_MAX:  # includes requests whose client has disconnected
             raise Refusal(
                 503,
                 "unavailable",
@@ -102,12 +102,12 @@ class Commands:
                 {"Retry-After": "1"},
             )
         with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as stderr:
-            self._asked += 1
+            self._pending_count += 1
             try:
-                async with self._turns:
+                async with self._semaphore:
                     status = await _run(words, out.fileno(), (out if with_notes else stderr).fileno(), seconds)
             finally:
-                self._asked -= 1
+                self._pending_count -= 1
             if status:
                 error_fd = (out if with_notes else stderr).fileno()
                 error_tail = os.pread(error_fd, _ERROR_BYTES, max(0, os.fstat(error_fd).st_size - _ERROR_BYTES))
@@ -116,7 +116,7 @@ class Commands:
                 raise Refusal(*code, line or f"'mrcore {words[0]}' exited with status {status}: try again")
             return os.dup(out.fileno())
 
-    async def text(self, *words: str, seconds: float = ANSWER_S) -> bytes:
+    async def text(self, *words: str, seconds: float = COMMAND_TIMEOUT_S) -> bytes:
         """Returns the output of ``mrcore WORDS``, which must be small. Raises Refusal if the command fails."""
         with open(await self.ask(*words, seconds=seconds), "rb") as file:
             file.seek(0)

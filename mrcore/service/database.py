@@ -127,7 +127,7 @@ def repair(folder: str, note: Callable[[str], None]) -> None:
     path = os.path.join(folder, NAME)
     loss_notice = "queued jobs, tokens and the audit log are lost; the history is rebuilt from the job records"
     if os.path.exists(path) and os.path.getsize(path):
-        if _is_sound(folder):
+        if _passes_integrity_check(folder):
             return
         backup_path = f"{path}.damaged-{time.strftime('%Y%m%d-%H%M%S', time.gmtime())}"
         os.rename(path, backup_path)
@@ -139,7 +139,7 @@ def repair(folder: str, note: Callable[[str], None]) -> None:
             os.unlink(path + suffix)
 
 
-def _is_sound(folder: str) -> bool:
+def _passes_integrity_check(folder: str) -> bool:
     try:
         with contextlib.closing(connect(folder)) as db:
             return bool(db.execute("PRAGMA quick_check(1)").fetchone() == ("ok",))
@@ -169,8 +169,8 @@ class Database:
         self._path = os.path.join(folder, NAME)
         self._fail = fail
         self._writer = connect(folder)
-        self._quick = connect(folder)
-        self._slow = connect(folder)
+        self._lookup_reader = connect(folder)
+        self._search_reader = connect(folder)
         self._inode = os.stat(self._path).st_ino
         self._writes: queue.SimpleQueue[_Write | None] = queue.SimpleQueue()
         self._searches = ThreadPoolExecutor(1, "mrcore-search")
@@ -180,7 +180,7 @@ class Database:
     def row(self, sql: str, *values: object) -> tuple[Any, ...] | None:
         """Returns the first row of a query, or None. Blocks the event loop, so use it only for index lookups."""
         try:
-            rows = self._quick.execute(sql, values).fetchall()
+            rows = self._lookup_reader.execute(sql, values).fetchall()
         except sqlite3.Error as error:
             raise self._refusal(error) from error
         return rows[0] if rows else None
@@ -188,7 +188,7 @@ class Database:
     async def read(self, query: Callable[[sqlite3.Connection], T]) -> T:
         """Runs ``query`` on the reader thread and returns its result."""
         try:
-            return await asyncio.wrap_future(self._searches.submit(query, self._slow))
+            return await asyncio.wrap_future(self._searches.submit(query, self._search_reader))
         except sqlite3.Error as error:
             raise self._refusal(error) from error
 
@@ -216,7 +216,7 @@ class Database:
         self._writes.put(None)
         self._thread.join()
         self._searches.shutdown()
-        for db in (self._quick, self._slow, self._writer):
+        for db in (self._lookup_reader, self._search_reader, self._writer):
             db.close()
 
     def _write_all(self) -> None:

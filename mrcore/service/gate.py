@@ -42,7 +42,7 @@ HEADERS = (
 _HOST = re.compile(r"(\[[0-9a-f:.]+\]|[a-z0-9._-]+)(?::[0-9]{1,5})?")
 
 
-class Buckets:
+class RateLimiter:
     """A rate limiter with one token bucket per name.
 
     Args:
@@ -78,10 +78,10 @@ class Gate:
         self._database = database
         self._access = access
         self.cookie = f"mrcore-{hashlib.sha256(folder.encode(errors='replace')).hexdigest()[:8]}"
-        self._changes = Buckets(settings.rate, max(1.0, 2 * settings.rate))
-        self._wrong = Buckets(WRONG_RATE, WRONG_BURST)
+        self._write_limiter = RateLimiter(settings.rate, max(1.0, 2 * settings.rate))
+        self._failure_limiter = RateLimiter(WRONG_RATE, WRONG_BURST)
 
-    def check_place(self, request: Request) -> None:
+    def check_host_and_origin(self, request: Request) -> None:
         """Raises Refusal unless the ``Host`` header, and ``Origin`` if present, name this service."""
         settings = self._settings
         host = request.headers.get("host", "").lower()
@@ -108,7 +108,7 @@ class Gate:
             )
         if (caller := self.caller_of(request)) is None:
             raise self.refuse_unauthenticated(request, has_tried=has_token)
-        if request.method not in READING and (wait_s := self._changes.take(caller.name)):
+        if request.method not in READING and (wait_s := self._write_limiter.take(caller.name)):
             raise _too_many(f"token {caller.name} exceeds {self._settings.rate:g} requests per second", wait_s)
         if not caller.may(scope):
             self._audit(caller, "was refused for its scope", request)
@@ -127,7 +127,7 @@ class Gate:
     def refuse_unauthenticated(self, request: Request, *, has_tried: bool) -> Refusal:
         """Returns the error for a request without a valid token. Its rate limit never affects valid tokens."""
         if has_tried:
-            if wait_s := self._wrong.take(address_of(request)):
+            if wait_s := self._failure_limiter.take(address_of(request)):
                 return _too_many("too many wrong tokens", wait_s)
             self._audit(Caller("", "viewer", address=address_of(request)), "was refused for a wrong token", request)
         problem = "the token is wrong, revoked or expired" if has_tried else "the request has no token"
@@ -136,7 +136,7 @@ class Gate:
 
     def _audit(self, caller: Caller, action: str, request: Request) -> None:
         """Records a rejected request in the audit log, at a limited rate per token."""
-        if not caller.name or not self._wrong.take(caller.name):
+        if not caller.name or not self._failure_limiter.take(caller.name):
             subject = f"{request.method} {request.scope['path'][:200]}"
             self._database.write_later(lambda db: audit(db, caller, action, subject))
 

@@ -63,13 +63,13 @@ class JobController:
         self._commands = commands
         self._last_id = ""
         # The number of submissions in progress, which are not in the queue yet.
-        self._coming = 0
+        self._pending_submissions = 0
 
     def job(self, identity: str) -> Job:
         """Returns the summary of a job, as shown in lists."""
         row = self._database.row("SELECT job FROM jobs WHERE id = ?", identity)
         if row is not None:
-            return self._watch.now(decode_job(row[0]))
+            return self._watch.with_live_state(decode_job(row[0]))
         if (record := job_by_id(identity)) is None:
             raise no_job(identity)
         return job_of(record)
@@ -99,10 +99,10 @@ class JobController:
         key_query = "SELECT digest, id FROM keys WHERE owner = ? AND key = ?"
         if (row := self._database.row(key_query, who.name, key)) is not None:
             return self._repeat(row, digest)
-        if len(self._watch.queue) + self._coming >= self._settings.queued_max:
+        if len(self._watch.queue) + self._pending_submissions >= self._settings.queued_max:
             detail = f"the queue is full: {self._settings.queued_max:,} jobs are waiting: try again later"
             raise Refusal(429, "queue_full", detail, {"Retry-After": "10"})
-        self._coming += 1
+        self._pending_submissions += 1
         try:
             words, memory = await asyncio.to_thread(self._lines.of, submission, Submitter(who.name, who.may("admin")))
             order = JobOrder(
@@ -126,7 +126,7 @@ class JobController:
             if (row := self._database.row(key_query, who.name, key)) is None:
                 raise
         finally:
-            self._coming -= 1
+            self._pending_submissions -= 1
         return self.job(order.id) if row is None else self._repeat(row, digest)
 
     async def _accept(
@@ -146,7 +146,7 @@ class JobController:
 
         if (earlier := await self._database.write(write)) is None:
             self._watch.add(order)
-            self._changes.tell(job.id, "job", self._watch.now(job))
+            self._changes.publish(job.id, "job", self._watch.with_live_state(job))
         return earlier
 
     def _repeat(self, row: tuple[bytes, str], digest: bytes) -> Job:
@@ -165,12 +165,12 @@ class JobController:
         """Asks a job to stop. With ``keeps``, it is interrupted instead, so its work remains for :meth:`resume`."""
         self._check_owner(who, identity)
         order = self._watch.order(identity) if job_by_id(identity) is None else None
-        if order is None or not self._watch.end_unrun(order, "cancelled", f"cancelled: by {who.name}"):
+        if order is None or not self._watch.finish_without_running(order, "cancelled", f"cancelled: by {who.name}"):
             await self._stop(identity, keeps=keeps)
         self._watch.follow(identity)  # before the await, or its end may be recorded first and then count twice
         with contextlib.suppress(Refusal):  # cancelling must work on a full disk, since it frees space
             await self._database.write(lambda db: audit(db, who, "interrupted" if keeps else "cancelled", identity))
-        await self._watch.look()
+        await self._watch.poll()
         return self.job(identity)
 
     async def _stop(self, identity: str, *, keeps: bool) -> None:
@@ -240,7 +240,7 @@ class JobController:
         record = job_by_id(identity)
         if (record or job).state in LIVE:
             raise Refusal(409, "not_ended", f"job {identity} has not ended: cancel it first")
-        await self._watch.look()
+        await self._watch.poll()
         if self._watch.is_followed(identity):  # without its record, a restarted service might run it again
             raise Refusal(503, "unavailable", f"the outcome of job {identity} is not recorded yet: try again")
         await self._database.write(lambda db: audit(db, who, "deleted", identity))
@@ -248,7 +248,7 @@ class JobController:
             await _remove(record)
         await self._database.write(lambda db: drop_job(db, identity))
         remove_variables(variables_path(self._database.folder, job.id))
-        self._changes.tell(identity, "deleted", {"id": identity})
+        self._changes.publish(identity, "deleted", {"id": identity})
 
     def _check_owner(self, caller: Caller, identity: str) -> Job:
         job = self.job(identity)

@@ -18,7 +18,7 @@ READ_BYTES = 1 << 20
 """The most bytes of a job's events to read per poll: enough for 25,000 tasks a second."""
 
 
-class _Read:
+class _JobCursor:
     """How far the events of one job were counted."""
 
     def __init__(self, tail: EventTail, bytes_in: int) -> None:
@@ -32,7 +32,7 @@ class JobMeters:
     """Derives job and attempt metrics from the event logs of running jobs."""
 
     def __init__(self) -> None:
-        self._jobs: dict[str, _Read] = {}
+        self._jobs: dict[str, _JobCursor] = {}
         self._finished = Metric("mrcore_jobs_finished_total", "Jobs that have ended.", "outcome")
         self._job_seconds = Histogram("mrcore_job_seconds", "Duration of jobs.")
         self._attempts = Metric("mrcore_attempts_total", "Attempts that have ended.", "phase", "outcome")
@@ -45,7 +45,7 @@ class JobMeters:
         Without ``from_start``, a long backlog is skipped, since the service may have counted it before a restart.
         """
         if (cursor := self._jobs.get(job.id)) is None:
-            cursor = _Read(EventTail(record), 0)
+            cursor = _JobCursor(EventTail(record), 0)
             self._jobs[job.id] = cursor
             if not from_start and _size_of_events(record) > READ_BYTES:
                 cursor.tail.offset = _size_of_events(record)

@@ -16,7 +16,7 @@ from mrcore.storage.job_history.history_reader import RUNNING, StoredJob
 
 T = TypeVar("T")
 
-INPUTS_TOLD = 5
+INPUTS_SHOWN = 5
 TEXT_MAX = 2000
 
 
@@ -30,7 +30,7 @@ def queued_job(order: JobOrder) -> Job:
         verb=job.verb,
         owner=order.owner,
         priority=job.priority,
-        inputs=job.inputs[:INPUTS_TOLD],
+        inputs=job.inputs[:INPUTS_SHOWN],
         output=job.output,
         submitted=order.submitted,
         resumes=order.resumes,
@@ -132,7 +132,7 @@ def _local_job(record: StoredJob, started: str | None) -> Job:
 
 def _paths(about: dict[str, Any]) -> list[str]:
     """Returns the first few input paths without secrets. Records before version 4 contain signed URLs."""
-    return [without_secrets(path) for path in _field(about, "paths", list[str], [])[:INPUTS_TOLD]]
+    return [without_secrets(path) for path in _field(about, "paths", list[str], [])[:INPUTS_SHOWN]]
 
 
 def _phases(status: dict[str, Any], job: Job) -> list[PhaseCount]:

@@ -16,7 +16,7 @@ import msgspec
 
 from mrcore.base.config import show_size
 from mrcore.errors import reason
-from mrcore.service.commands import start_apart
+from mrcore.service.commands import start_detached
 from mrcore.service.fair_queue import FairQueue, Ticket
 from mrcore.service.job_index import drop_job, put_job
 from mrcore.service.job_order import JobOrder
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from mrcore.service.settings import Settings
 
 RUNNER = "mrcore.cli.served"
-LOOK_S = 0.1
+POLL_S = 0.1
 PAUSE_S = 2.0
 """How long to stop starting jobs after a failure to start a process or to write a job's state."""
 CLOCK_S = 1.0
@@ -49,7 +49,7 @@ def ticket_of(order: JobOrder) -> Ticket:
     return Ticket(order.id, order.owner, order.submission.priority, order.memory)
 
 
-class _Followed:
+class _TrackedJob:
     """A job whose row in the database is not final.
 
     Attributes:
@@ -66,7 +66,7 @@ class _Followed:
         self.process: subprocess.Popen[bytes] | None = None
         self.status: int | None = None
         self.written = ""
-        self.told_s = 0.0
+        self.published_s = 0.0
         self.is_metered = False
 
 
@@ -86,10 +86,10 @@ class JobWatch:
         self._meters = meters
         self._note = note
         self.queue = FairQueue()
-        self._followed: dict[str, _Followed] = {}
+        self._followed: dict[str, _TrackedJob] = {}
         self._wake = asyncio.Event()
-        self._looking = asyncio.Lock()
-        self._trouble = ""
+        self._poll_lock = asyncio.Lock()
+        self._pause_reason = ""
         self._paused_until = 0.0
 
     async def recover(self) -> None:
@@ -108,7 +108,7 @@ class JobWatch:
                 running.append(ticket.id)
         for identity in running:
             self.follow(identity)
-        await self.look()
+        await self.poll()
 
     def add(self, order: JobOrder) -> None:
         """Queues a job that is already stored in the database."""
@@ -121,7 +121,7 @@ class JobWatch:
         if identity not in self._followed:
             record = job_by_id(identity)
             order = None if record is None else order_of(record)
-            self._followed[identity] = _Followed(None if order is None else ticket_of(order))
+            self._followed[identity] = _TrackedJob(None if order is None else ticket_of(order))
             self._followed[identity].status = 0  # no process will create the record if it is missing
         self._wake.set()
 
@@ -129,7 +129,7 @@ class JobWatch:
         """Returns whether a job is queued or tracked, so that its database row will still change."""
         return identity in self._followed or identity in self.queue
 
-    def now(self, job: Job) -> Job:
+    def with_live_state(self, job: Job) -> Job:
         """Returns the current summary of a job that was read from the database."""
         followed = self._followed.get(job.id)
         if followed is not None and followed.job is not None:
@@ -143,7 +143,7 @@ class JobWatch:
         row = self._database.row("SELECT job_order FROM queue WHERE id = ?", identity)
         return None if row is None else msgspec.json.decode(row[0], type=JobOrder)
 
-    def end_unrun(self, order: JobOrder, outcome: str, error: str) -> bool:
+    def finish_without_running(self, order: JobOrder, outcome: str, error: str) -> bool:
         """Claims a job's record and ends it with ``outcome``. Returns False if its process claimed the record first.
 
         Raises:
@@ -159,12 +159,12 @@ class JobWatch:
         """Polls running jobs and starts queued ones, until cancelled."""
         while True:
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(LOOK_S if self._followed else PAUSE_S):
+                async with asyncio.timeout(POLL_S if self._followed else PAUSE_S):
                     await self._wake.wait()
             self._wake.clear()
-            await self.look()
+            await self.poll()
             try:
-                self._start_some()
+                self._start_queued_jobs()
             except Refusal as refusal:
                 self._pause(str(refusal))
 
@@ -184,7 +184,7 @@ class JobWatch:
     def _why_waiting(self, identity: str) -> str:
         running = self._running
         if time.monotonic() < self._paused_until:
-            return self._trouble
+            return self._pause_reason
         if len(running) >= self._settings.running_max:
             return f"queued: the --running limit is reached ({len(running)})"
         first = self.queue.first(running)
@@ -197,20 +197,20 @@ class JobWatch:
         # After a restart, a queued job may need more than the whole budget. It then runs alone.
         return not running or sum([entry.memory for entry in [ticket, *running]]) <= self._settings.memory
 
-    def _start_some(self) -> None:
+    def _start_queued_jobs(self) -> None:
         """Starts queued jobs in order, until the limit on running jobs or memory is reached."""
         while len(running := self._running) < self._settings.running_max and time.monotonic() >= self._paused_until:
             ticket = self.queue.first(running)
             if ticket is None or not self._fits(ticket, running):
                 return
             order = self.order(ticket.id)
-            followed = _Followed(ticket)
+            followed = _TrackedJob(ticket)
             if order is None:  # a user cancelled it after it was stored, but before it was queued
                 self.queue.remove(ticket.id)
                 continue
             try:
-                ended = lambda status, followed=followed: self._hear_end(followed, status)  # noqa: E731
-                followed.process = start_apart(["-m", RUNNER], msgspec.json.encode(order), order.roots[0], ended)
+                ended = lambda status, followed=followed: self._on_process_exit(followed, status)  # noqa: E731
+                followed.process = start_detached(["-m", RUNNER], msgspec.json.encode(order), order.roots[0], ended)
             except OSError as error:
                 self._pause(f"cannot start a process: {reason(error)}")
                 return
@@ -218,45 +218,45 @@ class JobWatch:
             self._followed[ticket.id] = followed
             followed.is_metered = True
 
-    def _hear_end(self, followed: _Followed, status: int) -> None:
+    def _on_process_exit(self, followed: _TrackedJob, status: int) -> None:
         followed.status = status
         self._wake.set()
 
     def _pause(self, cause: str) -> None:
         """Stops starting jobs for ``PAUSE_S``, and logs the cause unless it repeats a recent one."""
-        if cause != self._trouble or time.monotonic() > self._paused_until + 60:
+        if cause != self._pause_reason or time.monotonic() > self._paused_until + 60:
             self._note(f"jobs wait: {cause}")
-        self._trouble = cause
+        self._pause_reason = cause
         self._paused_until = time.monotonic() + PAUSE_S
 
     # ---- jobs that run ----------------------------------------------------------------------------
 
-    async def look(self) -> None:
+    async def poll(self) -> None:
         """Reads the record of each tracked job, publishes its changes, and stores new states in the database."""
-        async with self._looking:
+        async with self._poll_lock:
             for identity, followed in list(self._followed.items()):
                 try:
                     if (record := job_by_id(identity)) is not None:
-                        await self._look_at(record, followed)
+                        await self._sync_job(record, followed)
                     elif followed.status is not None or followed.job is not None:
-                        await self._miss(identity, followed)
+                        await self._handle_missing_record(identity, followed)
                 except Refusal as refusal:  # the next poll retries
                     self._pause(str(refusal))
                 except OSError as error:
                     self._pause(f"cannot read the record of a job: {reason(error)}")
 
-    async def _look_at(self, record: StoredJob, followed: _Followed) -> None:
+    async def _sync_job(self, record: StoredJob, followed: _TrackedJob) -> None:
         """Publishes a job's progress and stores a changed state. Stops tracking the job once it has ended."""
         job = job_of(record)
         old = followed.job
         now = time.monotonic()
         self._meters.read(record, job, from_start=followed.is_metered)
         is_same = old is not None and msgspec.structs.replace(job, seconds=old.seconds, eta_s=old.eta_s) == old
-        if not is_same or (job != old and now >= followed.told_s + CLOCK_S):
+        if not is_same or (job != old and now >= followed.published_s + CLOCK_S):
             followed.job = job
-            followed.told_s = now
+            followed.published_s = now
             if job.state == followed.written:
-                self._changes.tell(job.id, "job", job)
+                self._changes.publish(job.id, "job", job)
         if job.state == followed.written:
             return
         if job.state != RUNNING and followed.process and followed.process.pid != record.about.get("pid"):
@@ -269,27 +269,27 @@ class JobWatch:
         try:
             await self._database.write(write)
         finally:  # publish after the write, so that listeners find the new state in lists
-            self._changes.tell(job.id, "job", job)
+            self._changes.publish(job.id, "job", job)
         followed.written = job.state
         if job.state != RUNNING:
             del self._followed[job.id]
             self._meters.end(job)
 
-    async def _miss(self, identity: str, followed: _Followed) -> None:
+    async def _handle_missing_record(self, identity: str, followed: _TrackedJob) -> None:
         """Handles a job without a record: its process died before creating one, or the record was removed."""
         order = self.order(identity) if followed.job is None else None
         if order is None:
             await self._database.write(lambda db: drop_job(db, identity))
             del self._followed[identity]
             self._meters.forget(identity)
-            self._changes.tell(identity, "deleted", {"id": identity})
+            self._changes.publish(identity, "deleted", {"id": identity})
             return
         try:
             error = (
                 f"the job's process exited immediately with status {followed.status}: resume the job, or run 'mrcore "
                 "doctor'"
             )
-            self.end_unrun(order, "failed", error)
+            self.finish_without_running(order, "failed", error)
         except OSError as write_error:  # probably the same error that stopped its process
             del self._followed[identity]
             self.queue.add(ticket_of(order))

@@ -103,7 +103,7 @@ class Operation(NamedTuple):
         return {name: hints[name] for name in ("query", "body", "return") if name in hints}
 
 
-class Performer:
+class OperationHandler:
     """Decodes a request's query and body, calls the operation, and encodes its result."""
 
     def __init__(self, operation: Operation) -> None:

@@ -12,11 +12,11 @@ from mrcore.service.settings import is_text
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.service.allowed import Allowed
+    from mrcore.service.allowed import AllowedPaths
     from mrcore.service.settings import Option
 
 
-def values_of(allowed: Allowed, name: str, option: Option, value: str) -> list[str]:
+def values_of(allowed: AllowedPaths, name: str, option: Option, value: str) -> list[str]:
     """Resolves the value of a path option, and returns absolute paths without symlinks, or URLs.
 
     Raises:
@@ -39,7 +39,7 @@ def values_of(allowed: Allowed, name: str, option: Option, value: str) -> list[s
     return [value if is_text(name, value, path) else path]
 
 
-def _model(allowed: Allowed, name: str, value: str) -> str:
+def _model(allowed: AllowedPaths, name: str, value: str) -> str:
     """Returns the path of a local model. Rejects other names, which would be fetched with the service's Hub token."""
     path = allowed.resolve(value)
     if is_url(path) or not os.path.exists(path):
@@ -48,7 +48,7 @@ def _model(allowed: Allowed, name: str, value: str) -> str:
     return path
 
 
-def _shipped(allowed: Allowed, value: str) -> str:
+def _shipped(allowed: AllowedPaths, value: str) -> str:
     """Returns ``PATH#NAME`` for an entry of Hadoop's ``-files``. A symlink is resolved but keeps its own name."""
     path, mark, name = value.rpartition("#")
     if not mark:

@@ -12,7 +12,7 @@ from mrcore.storage.job_history.history_files import served_folder, service_fold
 from mrcore.storage.job_history.history_reader import job_by_id
 from mrcore.storage.job_history.stream_records import record_by_id
 from mrcore.storage.outputs.output_guard import Kind, check_streams
-from mrcore.storage.outputs.output_owners import DATASET, Owners, place_of
+from mrcore.storage.outputs.output_owners import DATASET, Owners, canonical_location
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from mrcore.storage.outputs.output_owners import Submitter
 
 
-def check_place(submitter: Submitter, path: str, kind: Kind | None = None, *, replaces: bool = True) -> None:
+def check_may_write(submitter: Submitter, path: str, kind: Kind | None = None, *, replaces: bool = True) -> None:
     """Raises Refusal if a submitter may not write to a resolved path or a cluster dataset.
 
     Args:
@@ -70,4 +70,4 @@ def _recorded_places() -> Iterator[tuple[bytes, str]]:
             continue
         if job.state == "succeeded" or ("cwd" in job.about and os.path.isdir(os.path.join(output, "_work"))):
             location = os.fsencode(output)
-            yield location if location.startswith(DATASET) else place_of(location), job_order.owner
+            yield location if location.startswith(DATASET) else canonical_location(location), job_order.owner

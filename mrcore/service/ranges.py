@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 PIECE_BYTES = 1 << 20
 RANGE_HEADERS = ("Range", "If-Range", "If-None-Match")
-_ODD = re.compile(r"[^A-Za-z0-9._=-]")
+_UNSAFE_NAME_CHARS = re.compile(r"[^A-Za-z0-9._=-]")
 _RANGE = re.compile(r"bytes=([0-9]{0,19})-([0-9]{0,19})")
 
 
@@ -54,7 +54,7 @@ def file_response(request: Request, served: Served) -> Response:
     tag = f'"{served.tag}"'
     headers = {"Accept-Ranges": "bytes"} | ({"ETag": tag} if served.tag else {})
     if served.name:
-        headers["Content-Disposition"] = f'attachment; filename="{_ODD.sub("_", served.name)}"'
+        headers["Content-Disposition"] = f'attachment; filename="{_UNSAFE_NAME_CHARS.sub("_", served.name)}"'
     cached_tags = [entry.strip().removeprefix("W/") for entry in request.headers.get("if-none-match", "").split(",")]
     if served.tag and (tag in cached_tags or "*" in cached_tags):
         os.close(served.fd)

@@ -20,13 +20,13 @@ import msgspec
 
 from mrcore.base.urls import is_url
 from mrcore.service.access import audit
-from mrcore.service.commands import start_apart, start_with_files
+from mrcore.service.commands import start_detached, start_with_files
 from mrcore.service.refusal import Refusal
 from mrcore.service.state_folder import ON_MACHINE
 from mrcore.service.stream_folder import StreamEnd, StreamFolder, StreamOrder, served_ids, write_pid
 from mrcore.service.stream_lines import StreamLines
 from mrcore.service.stream_messages import ALIVE, NewStream, Stream, StreamDetail
-from mrcore.service.stream_reading import all_streams, brief, find_stream, mark_of
+from mrcore.service.stream_reading import all_streams, brief, find_stream, run_id_of
 from mrcore.service.stream_restarts import StreamRestarts
 from mrcore.service.stream_states import record_of
 from mrcore.service.times import time_text
@@ -56,13 +56,13 @@ class StreamController:
         self._database = database
         self._note = note
         self._lines = StreamLines(settings, bundles)
-        self._changing = asyncio.Lock()
-        self._asked: set[tuple[str, str]] = set()  # (stream ID, action) of each running stop or drain command
-        self.restarts = StreamRestarts(database, self._changing, settings.restarts_max, self._restart, note)
+        self._lifecycle_lock = asyncio.Lock()
+        self._end_requests: set[tuple[str, str]] = set()  # (stream ID, action) of each running stop or drain command
+        self.restarts = StreamRestarts(database, self._lifecycle_lock, settings.restarts_max, self._restart, note)
 
     async def all(self) -> list[Stream]:
         """Returns all streams."""
-        return [self._now(stream) for stream in await asyncio.to_thread(all_streams)]
+        return [self._with_pending_actions(stream) for stream in await asyncio.to_thread(all_streams)]
 
     async def detail(self, identity: str) -> StreamDetail:
         """Returns the full description of a stream."""
@@ -70,17 +70,17 @@ class StreamController:
             raise Refusal(
                 404, "no_stream", f"no stream {identity}: it was deleted or never existed: see 'mrcore stream list'"
             )
-        return self._now(stream)
+        return self._with_pending_actions(stream)
 
-    def _now(self, stream: S) -> S:
+    def _with_pending_actions(self, stream: S) -> S:
         """Updates and returns a stream's description to reflect a pending stop, drain or restart.
 
         A stream counts as alive while a stop or drain command is running, since that command would also end a new run.
         """
-        if (stream.id, "stop") in self._asked:
+        if (stream.id, "stop") in self._end_requests:
             stream.state = "stopping"
             stream.can_start = False
-        elif (stream.id, "drain") in self._asked:
+        elif (stream.id, "drain") in self._end_requests:
             stream.state = "draining"
             stream.can_start = False
         elif stream.state == "restarting":
@@ -102,7 +102,7 @@ class StreamController:
 
     async def _start(self, caller: Caller, submission: NewStream, key: str | None, expected_id: str | None) -> Stream:
         digest = hashlib.sha256(msgspec.json.encode(("stream", submission, expected_id), order="sorted")).digest()
-        async with self._changing:
+        async with self._lifecycle_lock:
             row = self._database.row("SELECT digest, id FROM keys WHERE owner = ? AND key = ?", caller.name, key)
             if row is not None and row[0] != digest:
                 raise Refusal(
@@ -124,13 +124,16 @@ class StreamController:
             return brief(await self.detail(folder.id))
 
     async def _restart(self, folder: StreamFolder, last: StreamOrder) -> None:
-        """Restarts a crashed stream after validating its paths and options again. The caller holds ``_changing``."""
+        """Restarts a crashed stream after validating its paths and options again.
+
+        The caller holds ``_lifecycle_lock``.
+        """
 
         def renew() -> StreamOrder:
             state = self._state_of(last.submission, folder.id)
             words = self._lines.of_stream(last.submission, state, Submitter(last.owner, last.is_admin))
-            fields = {"started": time_text(), "roots": self._settings.roots, "previous": _mark(last.state)}
-            self._check_room(folder.id, counts_waiting=False)
+            fields = {"started": time_text(), "roots": self._settings.roots, "previous": _last_run_id(last.state)}
+            self._check_stream_limits(folder.id, counts_waiting=False)
             return msgspec.structs.replace(last, words=words, **fields)
 
         order = await asyncio.to_thread(renew)
@@ -149,7 +152,7 @@ class StreamController:
             write_pid(lock, process.pid)
         except OSError:
             if not order.restarts:  # a manual start reports the error, so it must not be retried later
-                folder.keep_down()
+                folder.disable_restarts()
             raise
         finally:
             os.close(lock)
@@ -171,7 +174,7 @@ class StreamController:
         owner = caller.name
         if (existing := find_stream(folder.id, is_whole=False)) is not None:
             owner = _check_owner(caller, existing).owner or owner
-            if self._now(existing).state in ALIVE:
+            if self._with_pending_actions(existing).state in ALIVE:
                 raise Refusal(
                     409,
                     "already_running",
@@ -183,16 +186,24 @@ class StreamController:
                     "drained",
                     f"stream {existing.id} was drained and cannot continue: choose another state directory and output",
                 )
-        self._check_room(folder.id)
+        self._check_stream_limits(folder.id)
         words = self._lines.of_stream(new, state, Submitter(owner, caller.may("admin")))
         settings = self._settings
         restarts_max = settings.restarts_max if new.max_restarts is None else new.max_restarts
         order = StreamOrder(
-            owner, time_text(), new, state, words, settings.roots, _mark(state), caller.may("admin"), restarts_max
+            owner,
+            time_text(),
+            new,
+            state,
+            words,
+            settings.roots,
+            _last_run_id(state),
+            caller.may("admin"),
+            restarts_max,
         )
         return folder, order
 
-    def _check_room(self, identity: str, *, counts_waiting: bool = True) -> None:
+    def _check_stream_limits(self, identity: str, *, counts_waiting: bool = True) -> None:
         """Raises Refusal if too many streams are running or stored.
 
         With ``counts_waiting``, a stream that awaits a restart counts as running, so new streams cannot take its slot.
@@ -214,7 +225,7 @@ class StreamController:
 
     async def end(self, who: Caller, identity: str, action: Literal["stop", "drain", "kill"]) -> Stream:
         """Requests a stream to stop, drain or be killed, and returns its summary without waiting."""
-        async with self._changing:
+        async with self._lifecycle_lock:
             stream = _check_owner(who, await self.detail(identity))
             folder = StreamFolder(identity)
             if stream.state not in (("running", "draining") if action == "drain" else (*ALIVE, "restarting")):
@@ -222,7 +233,7 @@ class StreamController:
                 raise Refusal(409, "not_running", f"not running: stream {identity}: it is {stream.state}: {remedy}")
             if action == "kill" and stream.state in ALIVE and not folder.is_alive:  # it may be a user's notebook
                 raise _not_served(identity, "stop it without the 'kill' option")
-            await asyncio.to_thread(folder.keep_down)
+            await asyncio.to_thread(folder.disable_restarts)
             if stream.state == "restarting":
                 with contextlib.suppress(OSError):  # then it stays crashed or failed
                     await asyncio.to_thread(folder.write_end, StreamEnd("stopped"))
@@ -233,36 +244,36 @@ class StreamController:
                 with contextlib.suppress(OSError):  # the signal may come before the process handles it
                     await asyncio.to_thread(folder.write_end, StreamEnd("stopped"))
             elif (record := await asyncio.to_thread(record_of, identity)) is not None and not record.outcome:
-                self._ask(identity, action, record.state)
+                self._request_end(identity, action, record.state)
             with contextlib.suppress(Refusal):  # stopping must work on a full disk, since it frees space
                 await self._database.write(lambda db: audit(db, who, _AUDITED[action], identity))
             return brief(await self.detail(identity))
 
-    def _ask(self, identity: str, action: str, state: str) -> None:
+    def _request_end(self, identity: str, action: str, state: str) -> None:
         """Runs ``mrcore stream ACTION`` in the background, unless it is already running for this stream."""
 
         def ended(status: int) -> None:
-            self._asked.discard((identity, action))
+            self._end_requests.discard((identity, action))
             if status:
                 self._note(f"'mrcore stream {action}' of stream {identity} exited with status {status}")
 
-        if (identity, action) not in self._asked:
-            start_apart(["-m", "mrcore", "stream", action, state], b"", "/", ended)
-            self._asked.add((identity, action))
+        if (identity, action) not in self._end_requests:
+            start_detached(["-m", "mrcore", "stream", action, state], b"", "/", ended)
+            self._end_requests.add((identity, action))
 
     async def delete(self, who: Caller, identity: str) -> None:
         """Deletes the record and log of a stream that has ended. Its state and output are kept."""
-        async with self._changing:
+        async with self._lifecycle_lock:
             if _check_owner(who, await self.detail(identity)).state in ALIVE:
                 raise Refusal(409, "not_ended", f"stream {identity} has not ended: stop it first")
             await self._database.write(lambda db: audit(db, who, "deleted stream", identity))
             await asyncio.to_thread(_forget, identity)
 
 
-def _mark(state: str) -> str:
+def _last_run_id(state: str) -> str:
     """Returns the identifier of the last run that used a state, or "" if there was none."""
     path = os.fsencode(state)
-    return mark_of(record_of(stream_id(path), state) if is_url(state) else find_record(path))
+    return run_id_of(record_of(stream_id(path), state) if is_url(state) else find_record(path))
 
 
 def _is_restarting(folder: StreamFolder) -> bool:

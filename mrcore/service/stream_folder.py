@@ -101,7 +101,7 @@ class StreamFolder:
     @property
     def is_wanted(self) -> bool:
         """Whether the stream is to be restarted if it crashes."""
-        return os.path.exists(self._in(_WANTED))
+        return os.path.exists(self._path_of(_WANTED))
 
     def order(self) -> StreamOrder | None:
         """Returns the instructions for the latest start, or None if they are missing or corrupt."""
@@ -118,10 +118,10 @@ class StreamFolder:
             undo.callback(os.close, log := self._open(_LOG, os.O_APPEND))
             undo.callback(os.close, lock := self._open(f"{LOCK}.new", os.O_TRUNC))
             lock_file(lock)  # no other process tests the lock under the temporary name
-            os.rename(self._in(f"{LOCK}.new"), self._in(LOCK))
+            os.rename(self._path_of(f"{LOCK}.new"), self._path_of(LOCK))
             self.shorten_log()  # a process that crashes at startup never does this itself
             with contextlib.suppress(FileNotFoundError):
-                os.unlink(self._in(_END))
+                os.unlink(self._path_of(_END))
             self.write_order(order)
             undo.pop_all()
         return lock, log
@@ -133,12 +133,12 @@ class StreamFolder:
             os.close(self._open(_WANTED, 0))
             self._sync()
         else:
-            self.keep_down()
+            self.disable_restarts()
 
-    def keep_down(self) -> None:
+    def disable_restarts(self) -> None:
         """Prevents restarts. It needs no space on the disk."""
         with contextlib.suppress(FileNotFoundError):
-            os.unlink(self._in(_WANTED))
+            os.unlink(self._path_of(_WANTED))
             self._sync()
 
     def write_end(self, end: StreamEnd) -> None:
@@ -153,7 +153,7 @@ class StreamFolder:
     def log_end(self, size: int) -> bytes:
         """Returns the last bytes that the stream has printed, in all its runs."""
         try:
-            with open(self._in(_LOG), "rb") as file:
+            with open(self._path_of(_LOG), "rb") as file:
                 file.seek(max(0, os.fstat(file.fileno()).st_size - size))
                 return file.read(size)
         except FileNotFoundError:
@@ -161,7 +161,7 @@ class StreamFolder:
 
     def shorten_log(self) -> None:
         """Truncates an oversized log to its last ``LOG_KEPT_BYTES``. Concurrent output may be lost."""
-        if os.path.getsize(self._in(_LOG)) > LOG_BYTES_MAX:
+        if os.path.getsize(self._path_of(_LOG)) > LOG_BYTES_MAX:
             tail = self.log_end(LOG_KEPT_BYTES)
             with open(self._open(_LOG, os.O_APPEND | os.O_TRUNC), "ab") as file:
                 file.write(tail)
@@ -177,21 +177,21 @@ class StreamFolder:
             os.fsync(fd)
         os.close(fd)
 
-    def _in(self, name: str) -> str:
+    def _path_of(self, name: str) -> str:
         return os.path.join(self._path, name)
 
     def _open(self, name: str, flags: int) -> int:
-        return os.open(self._in(name), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | flags, 0o600)
+        return os.open(self._path_of(name), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | flags, 0o600)
 
     def _read(self, name: str, kind: type[T]) -> T | None:
         try:
-            with open(self._in(name), "rb") as file:
+            with open(self._path_of(name), "rb") as file:
                 return msgspec.json.decode(file.read(), type=kind)
         except (OSError, ValueError, msgspec.MsgspecError):
             return None
 
     def _replace(self, name: str, content: object) -> None:
-        write_atomically(os.fsencode(self._in(name)), msgspec.json.encode(content), mode=PRIVATE, concurrent=True)
+        write_atomically(os.fsencode(self._path_of(name)), msgspec.json.encode(content), mode=PRIVATE, concurrent=True)
 
 
 def write_pid(lock: int, pid: int) -> None:

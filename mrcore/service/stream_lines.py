@@ -9,10 +9,10 @@ from mrcore.base.config import parse_size, show_size
 from mrcore.base.server_urls import server_kind
 from mrcore.base.urls import is_url
 from mrcore.errors import UsageError
-from mrcore.service.allowed import Allowed, is_under
+from mrcore.service.allowed import AllowedPaths, is_under
 from mrcore.service.command_line import WORDS_BYTES_MAX, CommandLines, refuse_secrets
 from mrcore.service.messages import Submission
-from mrcore.service.output_checks import check_place
+from mrcore.service.output_checks import check_may_write
 from mrcore.service.refusal import Refusal, bad_request
 
 TYPE_CHECKING = False
@@ -30,7 +30,7 @@ class StreamLines(CommandLines):
 
     def state_of(self, new: NewStream) -> str:
         """Returns the resolved path of a stream's state, or its URL with a trailing slash, as the stream spells it."""
-        state = Allowed(self._settings.roots).resolve_output(new.state)
+        state = AllowedPaths(self._settings.roots).resolve_output(new.state)
         return state.removesuffix("/") + "/" if is_url(state) else state
 
     def of_stream(self, submission: NewStream, state: str, submitter: Submitter) -> list[str]:
@@ -44,14 +44,14 @@ class StreamLines(CommandLines):
         try:
             words = ["stream", "run"] if submission.verb == "run" else [submission.verb, "--follow"]
             words += [f"--state={state}", *self._options(submission.options, grammar.streams[submission.verb])]
-            words += [*self._stream_fields(submission, state), *self._stream_places(submission)]
+            words += [*self._stream_fields(submission, state), *self._stream_arguments(submission)]
             if any("\0" in word for word in words) or sum(map(len, words)) > WORDS_BYTES_MAX:
                 raise UsageError("the command contains a NUL or exceeds 1 MiB: name a directory instead of its files")
             grammar.check(words)
             if not is_url(state):  # only the stream can check whether the objects exist, and so have an owner
-                check_place(submitter, state, "state")
+                check_may_write(submitter, state, "state")
             if submission.output is not None and not server_kind(submission.output):
-                check_place(submitter, self.allowed.resolve_output(submission.output), "output")
+                check_may_write(submitter, self.allowed.resolve_output(submission.output), "output")
         except UsageError as error:
             raise bad_request(str(error)) from error
         return words
@@ -92,7 +92,7 @@ class StreamLines(CommandLines):
                 return link
         return path
 
-    def _stream_places(self, submission: NewStream) -> list[str]:
+    def _stream_arguments(self, submission: NewStream) -> list[str]:
         inputs = [self._input(path) for path in submission.inputs]
         if submission.verb == "run":
             return [

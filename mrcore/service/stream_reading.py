@@ -93,7 +93,7 @@ class _Whole(_Brief, frozen=True, kw_only=True):
     partition_count: int
 
 
-def mark_of(record: StreamRecord | None) -> str:
+def run_id_of(record: StreamRecord | None) -> str:
     """Returns a string that identifies one run of a stream by its PID and start time, or "" without a record."""
     return "" if record is None else f"{record.pid} {record.started}"
 
@@ -173,11 +173,11 @@ def metrics_of(streams: list[Stream]) -> list[Metric]:
         ("busy_ratio", "Utilization of the busiest process.", max([0.0, *[stream.busy for stream in live]])),
     )
     totals = [Metric(f"mrcore_stream_{name}", description).set(value) for name, description, value in gauges]
-    per_stream = _metrics_of_each(streams[:SERIES_MAX])
+    per_stream = _per_stream_metrics(streams[:SERIES_MAX])
     return [states, *totals, *per_stream, *_metrics_of_operators(live), *_metrics_of_partitions(live)]
 
 
-def _metrics_of_each(streams: list[Stream]) -> list[Metric]:
+def _per_stream_metrics(streams: list[Stream]) -> list[Metric]:
     def metric(name: str, description: str) -> Metric:
         return Metric(f"mrcore_stream_{name}", description, "stream", "name")
 
@@ -255,7 +255,7 @@ def _stream_of(
     submission = order.submission
     pid = folder.pid
     owner = order.owner
-    has_begun = record is not None and mark_of(record) != order.previous
+    has_begun = record is not None and run_id_of(record) != order.previous
     if record is not None and has_begun and not is_alive and record.pid != pid:  # A user has since started it manually.
         stream = _of_record(folder.id, record)
         owner = "" if stream.state in ALIVE else owner  # the submitter may not stop that run
@@ -342,7 +342,7 @@ def _add_status(stream: StreamDetail, status: _Brief) -> None:
         stream.rows_per_s = status.rows_per_s
         stream.bytes_per_s = status.bytes_per_s
         stream.rows_out_per_s = status.rows_out_per_s
-        stream.watermark_lag_s = _behind(status)
+        stream.watermark_lag_s = _watermark_lag_s(status)
         stream.operators = status.operators
         stream.processes = status.processes
         stream.graph = status.graph
@@ -354,7 +354,7 @@ def _add_status(stream: StreamDetail, status: _Brief) -> None:
             stream.bottleneck = max(status.operators, key=lambda operator: operator.busy).name
 
 
-def _behind(status: _Brief) -> float | None:
+def _watermark_lag_s(status: _Brief) -> float | None:
     seconds = _seconds_of(status.watermark)
     return None if seconds is None else round(status.at - seconds, 3)
 

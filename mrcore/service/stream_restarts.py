@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from mrcore.service.database import Database
     from mrcore.service.stream_messages import Stream, StreamDetail
 
-LOOK_S = 0.25
+POLL_S = 0.25
 DELAY_S = 1.0
 DELAY_S_MAX = 300.0
 HEALTHY_S = 60.0
@@ -89,7 +89,7 @@ class StreamRestarts:
         note: Callable[[str], None],
     ) -> None:
         self._database = database
-        self._changing = changing
+        self._lifecycle_lock = changing
         self._default_max = default_max
         self._restart = restart
         self._note = note
@@ -141,9 +141,9 @@ class StreamRestarts:
             for identity in list(self._watched):
                 with contextlib.suppress(OSError):  # the next round tries again
                     if not (folder := StreamFolder(identity)).is_alive:
-                        async with self._changing:
+                        async with self._lifecycle_lock:
                             await self._handle_end(folder)
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(POLL_S)
 
     async def _handle_end(self, folder: StreamFolder) -> None:
         """Handles a stream whose process has exited: stops watching it, schedules a restart, or runs a due restart."""
@@ -161,7 +161,7 @@ class StreamRestarts:
             restarts = 0 if end.is_signalled or was_healthy(stream, end) else order.restarts
             await self._schedule(folder, _Pending(order, end, restarts, 0.0))
         elif time.monotonic() >= pending.due_s:
-            await self._try(folder, pending)
+            await self._try_restart(folder, pending)
 
     async def _schedule(self, folder: StreamFolder, pending: _Pending) -> None:
         """Schedules a restart with backoff, or gives up if the restart limit is reached."""
@@ -179,7 +179,7 @@ class StreamRestarts:
             await asyncio.to_thread(_give_up, folder, replace(end, error=error))
         self._forget(folder)
 
-    async def _try(self, folder: StreamFolder, pending: _Pending) -> None:
+    async def _try_restart(self, folder: StreamFolder, pending: _Pending) -> None:
         """Restarts a stream whose backoff has elapsed, and schedules another try if that fails."""
         order = pending.order
         end = pending.end
@@ -202,7 +202,7 @@ class StreamRestarts:
             await self._schedule(folder, pending)
 
     def _forget(self, folder: StreamFolder) -> None:
-        folder.keep_down()
+        folder.disable_restarts()
         del self._watched[folder.id]
         self._pending.pop(folder.id, None)
 

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from mrcore.service.messages import Job
     from mrcore.service.settings import Settings
 
-LOOK_S = 0.5
+POLL_S = 0.5
 SWEEP_S = 600.0
 BATCH = 200
 KEYS_S = 7 * 86_400
@@ -69,7 +69,7 @@ class Upkeep:
         self._note = note
         self.is_indexed = False
         self._seen_ns = -1
-        self._trouble = ""
+        self._last_error = ""
 
     async def run(self) -> None:
         """Syncs the index and periodically removes expired data, until cancelled."""
@@ -78,29 +78,29 @@ class Upkeep:
             try:
                 self._database.check()
                 if not self.is_indexed:
-                    await self._compare(lambda: swept_ids(served_folder()), "owner != ''")
-                await self._look_at_local_jobs()
+                    await self._sync_index(lambda: swept_ids(served_folder()), "owner != ''")
+                await self._sync_local_jobs()
                 self.is_indexed = True
                 if time.monotonic() >= sweep_at:
                     sweep_at = time.monotonic() + min(SWEEP_S, max(1.0, self._settings.keep_s / 10))
                     await self._sweep()
             except (Refusal, OSError, MrcoreError) as error:  # the next round tries again
-                if str(error) != self._trouble:
+                if str(error) != self._last_error:
                     self._note(f"the list of jobs may be out of date: {error}")
-                self._trouble = str(error)
-            await asyncio.sleep(LOOK_S)
+                self._last_error = str(error)
+            await asyncio.sleep(POLL_S)
 
-    async def _look_at_local_jobs(self) -> None:
+    async def _sync_local_jobs(self) -> None:
         """Syncs the index with the jobs started outside the service, if their directory has changed."""
         changed_ns = 0
         with contextlib.suppress(FileNotFoundError):
             changed_ns = os.stat(jobs_folder()).st_mtime_ns
         if changed_ns != self._seen_ns:
             is_settled = time.time_ns() - changed_ns > 1e9  # until then, another change may get the same mtime
-            await self._compare(lambda: record_ids(jobs_folder()), "owner = ''")
+            await self._sync_index(lambda: record_ids(jobs_folder()), "owner = ''")
             self._seen_ns = changed_ns if is_settled else -1
 
-    async def _compare(self, list_records: Callable[[], list[str]], where: str) -> None:
+    async def _sync_index(self, list_records: Callable[[], list[str]], where: str) -> None:
         """Adds index rows for new records, and removes the rows of finished jobs whose record is gone."""
 
         def differences(db: sqlite3.Connection) -> tuple[list[str], list[str]]:
@@ -125,14 +125,14 @@ class Upkeep:
                 if job.state == RUNNING:
                     self._watch.follow(job.id)
                 elif self.is_indexed:
-                    self._changes.tell(job.id, "job", job)
+                    self._changes.publish(job.id, "job", job)
 
     async def _forget(self, identities: list[str]) -> None:
         rows = [(job_id,) for job_id in identities]
         if rows:
             await self._database.write(lambda db: db.executemany("DELETE FROM jobs WHERE id = ?", rows))
         for identity in identities:
-            self._changes.tell(identity, "deleted", {"id": identity})
+            self._changes.publish(identity, "deleted", {"id": identity})
 
     async def _sweep(self) -> None:
         """Removes expired jobs, idempotency keys, sessions, audit entries, bundles and stale output owners."""

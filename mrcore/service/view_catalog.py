@@ -39,7 +39,7 @@ class ViewCatalog:
         self._open: dict[str, ServedView] = {}
         self._threads = asyncio.Semaphore(THREADS)
 
-    async def beside(self, work: Callable[[], T]) -> T:
+    async def run_in_thread(self, work: Callable[[], T]) -> T:
         """Runs a slow query on a thread, at most ``THREADS`` at a time, and returns its result."""
         async with self._threads:
             return await asyncio.to_thread(work)
@@ -63,9 +63,9 @@ class ViewCatalog:
                 if (moment := view.now()).version.current.name == name:
                     return moment
         await self.names()
-        return self.found(name)
+        return self.open_scanned(name)
 
-    def found(self, name: str) -> Moment:
+    def open_scanned(self, name: str) -> Moment:
         """Returns the current snapshot of a view from the last :meth:`names` scan, without rescanning."""
         folders = self._folders.get(name, [])
         if not folders:

@@ -194,7 +194,7 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
         It covers everything that determines the stage's files, other than its scans, its exchange and its output.
         """
         stage = graph.stages[index]
-        is_measured = stage.left_columns is not None and decides_parts(graph, index)
+        is_measured = stage.materialized_columns is not None and decides_parts(graph, index)
         return StageIdentity(stage.has_row_files, ["measures its rows"] if is_measured else [], [stage.work_repr(self)])
 
     def manifest(self, graph: StageGraph) -> dict[str, object] | None:
@@ -210,11 +210,11 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
 
     def explain(self, graph: StageGraph, index: int, sources_max: int | None = None) -> StageText:
         """Returns the stage's text in ``explain()``, with at most ``sources_max`` of its sources."""
-        from mrcore.plan.physical.explain import fused_text, joined
+        from mrcore.plan.physical.explain import fused_text, join_operator_texts
 
         stage = graph.stages[index]
         exchange = "" if stage.exchange is None else stage.exchange.describe()
-        return fused_text(stage, sources_max, reduce=joined([exchange, self.describe()]) or None)
+        return fused_text(stage, sources_max, reduce=join_operator_texts([exchange, self.describe()]) or None)
 
     def dry_run(self, graph: StageGraph, index: int, sizing: Sizing) -> DryRun:
         """Returns the ``--dry-run`` text that describes how the stage would run on this machine."""

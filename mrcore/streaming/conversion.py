@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from mrcore.storage.epochs.epoch_records import Record, StateRun
-    from mrcore.streaming.operators.functions import FedRows
+    from mrcore.streaming.operators.functions import SourceFunctionRows
     from mrcore.streaming.operators.graph import OperatorGraph
     from mrcore.windowing.lattice import Layout
     from mrcore.windowing.panes import Place
@@ -257,7 +257,7 @@ def restore_python_windows(
     if not takes_rows:
         rows = []
     for partition, ids in seen.items():
-        operators.entries[0].turn(partition)
+        operators.entries[0].switch_partition(partition)
         numbered_ids = enumerate(ids_of(ids))
         _feed(
             operators,
@@ -281,7 +281,9 @@ def restore_python_windows(
     operators.counters()
 
 
-def _feed(operators: OperatorGraph, fed: FedRows, rows: Iterable[tuple[int, int, tuple[Any, ...], int]]) -> None:
+def _feed(
+    operators: OperatorGraph, fed: SourceFunctionRows, rows: Iterable[tuple[int, int, tuple[Any, ...], int]]
+) -> None:
     """Feeds legacy rows, each given as (number, watermark, values, event time), to the native operator.
 
     Rows share a batch while their times ascend, because then none of them makes the next one late.

@@ -16,10 +16,10 @@ if TYPE_CHECKING:
 
     from mrcore.telemetry.spans import Attributes, Origin, Span
 
-KNOWN_MAX = 4096
+CACHED_ATTRIBUTES_MAX = 4096
 
 
-class _Known(dict[tuple[str, str | int], str]):
+class _AttributeCache(dict[tuple[str, str | int], str]):
     """Caches the JSON of attributes. Most recur in many spans, and a lookup is faster than encoding."""
 
     def __missing__(self, attribute: tuple[str, str | int]) -> str:
@@ -29,7 +29,7 @@ class _Known(dict[tuple[str, str | int], str]):
         else:
             kind = "boolValue" if type(value) is bool else "stringValue"
             text = msgspec.json.encode({"key": key, "value": {kind: value}}).decode()
-        if len(self) >= KNOWN_MAX:
+        if len(self) >= CACHED_ATTRIBUTES_MAX:
             self.clear()
         self[attribute] = text
         return text
@@ -48,7 +48,7 @@ class JsonRequests:
     def __init__(self, origin: Origin) -> None:
         self._trace = origin.trace
         self._unix_ns = origin.unix_ns
-        self._known = _Known()
+        self._attribute_cache = _AttributeCache()
         self.head = (
             f'{{"resourceSpans":[{{"resource":{{"attributes":[{self._attributes(origin.resource)}]}},'
             f'"scopeSpans":[{{"scope":{{"name":"mrcore","version":"{__version__}"}},"spans":['
@@ -67,15 +67,15 @@ class JsonRequests:
                 f'{{"traceId":"{trace}","spanId":"{span_id}","parentSpanId":"{parent}","name":"{name}","kind":1,'
                 f'"startTimeUnixNano":"{unix_ns + start_ns}","endTimeUnixNano":"{unix_ns + end_ns}",'
                 f'"attributes":[{self._attributes(attributes) if attributes else ""}]'
-                f"{self._rest(error, links, notes) if error or links or notes else ''}}}"
+                f"{self._optional_fields(error, links, notes) if error or links or notes else ''}}}"
                 for name, span_id, parent, start_ns, end_ns, attributes, error, links, notes in spans
             ]
         ).encode()
 
     def _attributes(self, attributes: Attributes) -> str:
-        return ",".join(map(self._known.__getitem__, attributes.items()))
+        return ",".join(map(self._attribute_cache.__getitem__, attributes.items()))
 
-    def _rest(self, error: str, links: Sequence[str], notes: Sequence[tuple[int, str, str]]) -> str:
+    def _optional_fields(self, error: str, links: Sequence[str], notes: Sequence[tuple[int, str, str]]) -> str:
         """Returns a span's non-empty status, links and events as JSON members, with a leading comma."""
         fields: dict[str, object] = {
             "status": {"code": 2, "message": error} if error else {},

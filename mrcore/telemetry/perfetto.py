@@ -63,11 +63,13 @@ def _descriptor(track: int, name: str, extra_fields: bytes) -> bytes:
 
 def _event(t_ns: int, kind: int, track: int, extra_fields: bytes = b"") -> bytes:
     """Returns a ``TracePacket`` with a timestamp and a ``TrackEvent``."""
-    return bytes_field(1, number_field(8, t_ns) + _SEQUENCE + bytes_field(11, _place(kind, track) + extra_fields))
+    return bytes_field(
+        1, number_field(8, t_ns) + _SEQUENCE + bytes_field(11, _type_and_track_fields(kind, track) + extra_fields)
+    )
 
 
 @functools.lru_cache(1024)
-def _place(kind: int, track: int) -> bytes:
+def _type_and_track_fields(kind: int, track: int) -> bytes:
     return number_field(9, kind) + number_field(11, track)
 
 

@@ -50,7 +50,8 @@ if TYPE_CHECKING:
 
 Attributes = dict[str, str | int]
 ERROR_LETTERS = 1024
-_WELL = ("committed", "discarded", "succeeded", "detached", RUNNING)  # all other outcomes have the status of an error
+# All other outcomes have the status of an error.
+_NON_ERROR_OUTCOMES = ("committed", "discarded", "succeeded", "detached", RUNNING)
 _NUMBERS = tuple([(name, f"mrcore.{name}") for name in NUMBERS])
 
 
@@ -207,14 +208,14 @@ class SpanTree:
             if name in ending:
                 attributes[key] = count_in(ending[name])
         error = _status(attributes, attempt.outcome, ending.get("error"), ending)
-        links = self._twins(attempt, task) if len(task.attempts) > 1 else ()
+        links = self._concurrent_span_ids(attempt, task) if len(task.attempts) > 1 else ()
         notes = [note[1:] for note in task.notes if note[0] is attempt] if task.notes else ()
         span_id = self._id(attempt.key)
         return Span(
             "mrcore.attempt", span_id, parent, attempt.start_ns, attempt.end_ns, attributes, error, links, notes
         )
 
-    def _twins(self, attempt: Attempt, task: Task) -> list[str]:
+    def _concurrent_span_ids(self, attempt: Attempt, task: Task) -> list[str]:
         """Returns the span IDs of the task's other attempts that overlapped ``attempt`` in time."""
         overlapping = [
             sibling
@@ -234,7 +235,7 @@ class SpanTree:
 
 def _status(attributes: Attributes, outcome: str, error: object, ending: Mapping[str, Any]) -> str:
     """Returns a span's error message and sets ``error.type``, or returns "" if the outcome is not an error."""
-    if outcome in _WELL:
+    if outcome in _NON_ERROR_OUTCOMES:
         return ""
     attributes["error.type"] = text_in(ending.get("error_type")) or outcome
     return text_in(error)[:ERROR_LETTERS] or outcome

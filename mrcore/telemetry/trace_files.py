@@ -72,7 +72,7 @@ def _otlp(job: StoredJob) -> Iterator[bytes]:
     events = job.events()
     tasks = list["Task"]()
     first = list(itertools.islice(events, 1))
-    origin = origin_of(job.id, first[0].fields if first and first[0].name == "trace" else _without_event(job))
+    origin = origin_of(job.id, first[0].fields if first and first[0].name == "trace" else _fallback_trace_fields(job))
     tree = SpanTree(job.id, origin, tasks.append)
     requests = JsonRequests(origin)
 
@@ -92,7 +92,7 @@ def _otlp(job: StoredJob) -> Iterator[bytes]:
     yield requests.encode_spans(top_spans) + requests.tail + b"\n"
 
 
-def _without_event(job: StoredJob) -> dict[str, Any]:
+def _fallback_trace_fields(job: StoredJob) -> dict[str, Any]:
     """Returns substitute fields for a missing ``trace`` event: before version 3, or if the job never began."""
     try:
         unix_ms = round(datetime.fromisoformat(text_in(job.about.get("started"))).timestamp() * 1000)

@@ -159,7 +159,7 @@ class Tracks(TimelineReader):
             arguments = {"holder": holder, "bytes_in": size, "hedged": is_hedged}
             if error:
                 arguments["error"] = error
-            track = self._track(attempt.worker, lane, 1 + _fit(ends, start_ns, end_ns))
+            track = self._track(attempt.worker, lane, 1 + _assign_lane(ends, start_ns, end_ns))
             self.marks.append(Slice(track, f"fetch {holder}", "fetch", start_ns, end_ns, arguments))
         self.marks.append(Running(attempt.end_ns, len(self._lanes)))
 
@@ -167,7 +167,7 @@ class Tracks(TimelineReader):
         """Emits a slice for each phase. Call it after all attempts have ended."""
         ends: list[int] = []
         for stage in stages:
-            track = self._track(None, _fit(ends, stage.start_ns, stage.end_ns))
+            track = self._track(None, _assign_lane(ends, stage.start_ns, stage.end_ns))
             arguments: Arguments = {
                 "step": stage.step,
                 "repeat": stage.repeat,
@@ -178,7 +178,7 @@ class Tracks(TimelineReader):
             self.marks.append(Slice(track, name, "phase", stage.start_ns, stage.end_ns, arguments))
 
 
-def _fit(ends: list[int], start_ns: int, end_ns: int) -> int:
+def _assign_lane(ends: list[int], start_ns: int, end_ns: int) -> int:
     """Returns the first lane that is free at ``start_ns``, adding one if needed, and stores its new end time."""
     lane = next((lane for lane, end in enumerate(ends) if end <= start_ns), len(ends))
     ends[lane : lane + 1] = [end_ns]

@@ -57,14 +57,14 @@ class DrivenGraph:
         weakref.finalize(self, shutil.rmtree, folder, ignore_errors=True)
         self.operators = OperatorGraph(self.code.program, functions, {sink_name(0): _NoSink()}, MEMORY, folder)
         self.operators.use_tables(_tables_of(self.code, folder))
-        self.changes = {operator.name for operator in self.code.program.stateful if _gives_changes(operator)}
+        self.changes = {operator.name for operator in self.code.program.stateful if _emits_changes(operator)}
         self._epoch = 0
 
     def push(self, source: int, partition: int, number: int, row: dict[str, Any]) -> None:
         """Feeds a row to a source, as row ``number`` of the given partition."""
         columns = next(spec.rows.columns for spec in self.code.program.sources if spec.number == source and spec.rows)
         entry = self.operators.entries[source]
-        entry.turn(f"partition {partition}")
+        entry.switch_partition(f"partition {partition}")
         values = {column.name: _value_at(row, column.path or (column.name,)) for column in columns}
         feed = ColumnFeed(columns, list(values), lambda batch: entry.take(batch, partition, number))
         with UserCode(lambda: "a pushed row"):
@@ -96,7 +96,7 @@ class DrivenGraph:
         return results
 
 
-def _gives_changes(operator: Stateful) -> bool:
+def _emits_changes(operator: Stateful) -> bool:
     """Returns whether an operator is an aggregation without windows, as ``changes()`` uses."""
     if isinstance(operator, PythonAggregate):
         return operator.kind in ("pairs", "groups")

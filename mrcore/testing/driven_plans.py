@@ -13,7 +13,7 @@ from mrcore.engine.functions.window_functions import time_of
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import Column
 from mrcore.plan import nodes
-from mrcore.plan.clocks import leave_out_repeats
+from mrcore.plan.clocks import apply_event_deduplication
 from mrcore.plan.late_rows import late_rows
 from mrcore.plan.properties import columns_of, fields_of
 from mrcore.streaming.planner.python_steps import EXPRESSION_STEPS, steps_above
@@ -70,7 +70,7 @@ class _WithTime(RowMaker):
         return dict(timed)
 
 
-def is_played(node: Node) -> bool:
+def is_test_source(node: Node) -> bool:
     """Returns whether a plan node is a :func:`mrcore.testing.stream_source`."""
     return isinstance(node, nodes.Table) and node.paths[:1] == (nodes.PLAYED,)
 
@@ -79,14 +79,14 @@ def driven_plan(plan: Node, timing: Timing) -> Node:
     """Returns the plan with its test sources turned into streams that use the event times given by the test."""
 
     def change(node: Node) -> Node:
-        if isinstance(node, nodes.Table) and is_played(node):
+        if isinstance(node, nodes.Table) and is_test_source(node):
             return nodes.FollowedTable(node.paths, node.form, node.columns)
-        if isinstance(node, nodes.Clocked) and is_played(steps_above(node.input)[1]):
+        if isinstance(node, nodes.Clocked) and is_test_source(steps_above(node.input)[1]):
             clock = replace(node.step, time=TIME, multiply=1, divide=1)
             return nodes.Clocked(nodes.Apply(node.input, "map", _WithTime(timing, node.step, node.input)), clock)
         return node
 
-    driven = nodes.rebuild(leave_out_repeats(plan), change)
+    driven = nodes.rebuild(apply_event_deduplication(plan), change)
     if driven.is_bounded:
         raise UsageError("StreamDriver: pass a dataset built on mrcore.testing.stream_source()")
     return driven
@@ -99,7 +99,7 @@ def late_plan(windows: Node, next_row: Callable[[Any], Any]) -> Node | None:
         next_row: returns a recorded input row by its number, so that no user function runs twice.
     """
     steps, clocked = steps_above(windows.inputs[0])
-    if not isinstance(clocked, nodes.Clocked) or not is_played(steps_above(clocked.input)[1]):
+    if not isinstance(clocked, nodes.Clocked) or not is_test_source(steps_above(clocked.input)[1]):
         return None
     source = nodes.FollowedTable((nodes.PLAYED,), nodes.first_source(windows).form, (Column("row", "int"),))  # type: ignore[attr-defined]
     maker = _Replayed(next_row, columns_of(clocked.input))

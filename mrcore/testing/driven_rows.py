@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 _EPOCH = datetime.datetime(1970, 1, 1)
 _MICROSECOND = datetime.timedelta(microseconds=1)
-_KINDS: dict[str, tuple[type, ...]] = {
+_PYTHON_TYPES: dict[str, tuple[type, ...]] = {
     "int": (int,),
     "float": (float, int),
     "string": (str,),
@@ -48,7 +48,7 @@ def _value_of(value: Any, column: Column) -> Any:
     """Returns a pushed value converted to its column's type. Raises UsageError if it does not fit."""
     if column.type == "timestamp":
         value = _timestamp_of(value)
-    python_types = _KINDS.get(column.type, (decimal.Decimal, int))
+    python_types = _PYTHON_TYPES.get(column.type, (decimal.Decimal, int))
     is_invalid = isinstance(value, bool) and column.type not in ("bool", "json")
     is_invalid |= isinstance(value, datetime.datetime) and column.type == "date"
     is_invalid |= column.type == "int" and isinstance(value, int) and abs(value) > INT_MAX

@@ -29,7 +29,7 @@ from mrcore.executors.base import Merge, Step
 from mrcore.executors.inline import Inline
 from mrcore.executors.job_events import AttemptBegan, AttemptEnded, Consumed, Noted, StageBegan
 from mrcore.storage.outputs.partfile import file_check
-from mrcore.testing.executor_work import PARTITIONS, Notes, Work, failing, fails, lines_of, read, talkative
+from mrcore.testing.executor_work import PARTITIONS, EventRecorder, Work, failing, fails, lines_of, read, talkative
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -159,7 +159,7 @@ class ExecutorContract:
     def test_what_happens_is_told(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
         """The watcher sees each stage, one committed attempt per task, and byte counts that total the input size."""
         work = Work(tmp_path)
-        recorder = Notes()
+        recorder = EventRecorder()
         with make_executor(work.folder) as executor:
             results = list(executor.run(work.count_step(5), recorder))
         stages = [(event.name, event.stage, event.tasks) for event in recorder.of(StageBegan)]
@@ -175,7 +175,7 @@ class ExecutorContract:
     def test_what_functions_say_is_told(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
         """The watcher receives the kind and text of each message that a user function logs."""
         work = Work(tmp_path)
-        recorder = Notes()
+        recorder = EventRecorder()
         with make_executor(work.folder) as executor:
             list(executor.run(Step("map", work.python_specs(2, talkative)), recorder))
         messages = sorted((event.kind, event.text) for event in recorder.of(Noted))
@@ -228,7 +228,7 @@ class ExecutorContract:
     def test_the_watcher_ends_the_step(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
         """An exception from the watcher, even KeyboardInterrupt, propagates unchanged and stops endless tasks."""
         work = Work(tmp_path)
-        recorder = Notes()
+        recorder = EventRecorder()
 
         def check() -> None:
             if recorder.events:

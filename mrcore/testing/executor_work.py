@@ -40,10 +40,10 @@ if TYPE_CHECKING:
 MEMORY = 16 << 20
 PARTITIONS = 3
 WORDS = KeyExtraction()
-LOOKS = 10
+OPEN_FILE_POLLS = 10
 
 
-class Notes(Watcher):
+class EventRecorder(Watcher):
     """A watcher that records all job events."""
 
     def __init__(self) -> None:
@@ -85,8 +85,8 @@ class Work:
 
         A process that is starting briefly holds all of its parent's files, so this polls several times.
         """
-        for _ in range(LOOKS):
-            if not any(target.startswith(self.folder) for target in _open_anywhere()):
+        for _ in range(OPEN_FILE_POLLS):
+            if not any(target.startswith(self.folder) for target in _all_open_paths()):
                 return True
             time.sleep(0.02)
         return False
@@ -132,7 +132,7 @@ def counting(task: int, span: Span, keys: KeyExtraction = WORDS) -> TaskSpec:
     return TaskSpec(task, TextSource((span,), keys), (CountKeys(),), ShuffleWrite(PARTITIONS), MEMORY, sync=False)
 
 
-def _open_anywhere() -> Iterator[bytes]:
+def _all_open_paths() -> Iterator[bytes]:
     """Yields the target of every open file descriptor of every process that may be inspected."""
     for pid in os.listdir(b"/proc"):
         with contextlib.suppress(OSError):

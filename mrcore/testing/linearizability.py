@@ -68,17 +68,17 @@ class NotLinearizableError(AssertionError):
             "\n  ".join(
                 [
                     (
-                        f"the history is not linearizable: no order explains {_line(operation)}; the latest operations "
+                        f"the history is not linearizable: no order explains {_format_operation(operation)}; the latest operations "
                         "called before it returned:"
                     ),
-                    *map(_line, recent),
+                    *map(_format_operation, recent),
                 ]
             )
         )
         self.operation = operation
 
 
-def _line(operation: Operation) -> str:
+def _format_operation(operation: Operation) -> str:
     result = "no answer" if operation.returned is None else f"{operation.result!r} at {operation.returned:,}"
     return f"{operation.client}: {operation.action!r} on {operation.key!r} at {operation.called:,}: {result}"
 
@@ -127,7 +127,7 @@ class _Config(NamedTuple):
     unless: tuple[Hashable] | None = None  # the state before the last operation, if that operation was unanswered
 
 
-class _Known(NamedTuple):
+class _Completed(NamedTuple):
     """An operation that has returned, with its call and return times."""
 
     operation: Operation
@@ -141,7 +141,7 @@ def _find_unexplained(operations: Sequence[Operation], model: Model) -> Operatio
     steps = search.steps(_Config(model.initial))
     stack: list[tuple[Iterator[tuple[int, _Config]], int]] = []
     seen: dict[tuple[int, Hashable], list[int]] = {}
-    while search.is_left():
+    while search.has_remaining():
         for number, next_config in steps:
             seen_masks = seen.setdefault((next_config.done, next_config.state), [])
             if any(used & next_config.used == used for used in seen_masks):
@@ -173,20 +173,20 @@ class _Search:
     def __init__(self, operations: Sequence[Operation], model: Model) -> None:
         ordered = sorted(operations, key=lambda operation: operation.called)
         self._apply = model.apply
-        self._known = [
-            _Known(operation, operation.called, operation.returned)
+        self._completed = [
+            _Completed(operation, operation.called, operation.returned)
             for operation in ordered
             if operation.returned is not None
         ]
-        self._reads = [model.is_read(operation.action, operation.result) for operation, _, _ in self._known]
-        self._unknown = [operation for operation in ordered if operation.returned is None]
-        self.count = len(self._known)
+        self._reads = [model.is_read(operation.action, operation.result) for operation, _, _ in self._completed]
+        self._unanswered = [operation for operation in ordered if operation.returned is None]
+        self.count = len(self._completed)
         self.latest = ordered[0]
         self._latest = -1
         self._next = [*range(1, self.count + 1), 0]
         self._previous = [self.count, *range(self.count)]
 
-    def is_left(self) -> bool:
+    def has_remaining(self) -> bool:
         """Returns whether any completed operation is not linearized yet."""
         return self._next[self.count] != self.count
 
@@ -210,9 +210,9 @@ class _Search:
         apply = self._apply
         candidates = []
         number = self._next[self.count]
-        first_to_return, _, first_return_time = self._known[number]
+        first_to_return, _, first_return_time = self._completed[number]
         while number != self.count:
-            operation, called, returned = self._known[number]
+            operation, called, returned = self._completed[number]
             if called > first_return_time:  # another remaining operation returned before this call, so must come first
                 break
             if returned < first_return_time:
@@ -235,7 +235,7 @@ class _Search:
         yield from candidates
         # Last, try each distinct unanswered action that changes the state.
         tried_actions = []
-        for index, operation in enumerate(self._unknown):
+        for index, operation in enumerate(self._unanswered):
             if operation.called > first_return_time:
                 return
             if used >> index & 1 or operation.action in tried_actions:

@@ -236,7 +236,7 @@ class _Unreadable(io.RawIOBase):
 
     def __init__(self, size: int) -> None:
         self._size = size
-        self._at = 0
+        self._position = 0
 
     def readable(self) -> bool:
         return True
@@ -245,8 +245,8 @@ class _Unreadable(io.RawIOBase):
         return True
 
     def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
-        self._at = offset + (0, self._at, self._size)[whence]
-        return self._at
+        self._position = offset + (0, self._position, self._size)[whence]
+        return self._position
 
     def readinto(self, buffer: Buffer) -> int:
         if self.seek(count := memoryview(buffer).nbytes, io.SEEK_CUR) >= self._size:

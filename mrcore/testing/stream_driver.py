@@ -27,7 +27,7 @@ from mrcore.engine.functions.row_functions import KeyOfRow
 from mrcore.engine.functions.window_functions import visible
 from mrcore.engine.operators.row_spec import ExcludingClock
 from mrcore.errors import UsageError, UserCodeError
-from mrcore.formats.arrow.record_batches import columns_stated
+from mrcore.formats.arrow.record_batches import declared_columns
 from mrcore.formats.row_form import Csv
 from mrcore.plan.clocks import is_window
 from mrcore.plan.nodes import PLAYED, GroupBy, InSessions, Table, first_source
@@ -69,7 +69,7 @@ def stream_source(columns: Mapping[str, str | type]) -> Dataset[dict[str, Any]]:
     """
     if not isinstance(columns, dict) or not columns:
         raise UsageError(f"stream_source(columns={columns!r}): write a dict of types, such as {{'user': str}}")
-    return Dataset(Table((PLAYED, f"source {next(_SOURCE_NUMBERS)}"), Csv(), columns_stated(types_of(columns))))
+    return Dataset(Table((PLAYED, f"source {next(_SOURCE_NUMBERS)}"), Csv(), declared_columns(types_of(columns))))
 
 
 class StreamDriver:
@@ -106,22 +106,22 @@ class StreamDriver:
         steps, last = steps_above(plan)
         # The rows of windows are sorted by their bounds and key, which later steps may leave out.
         self._groups = last if isinstance(last, GroupBy) and is_window(last) else None
-        self._after = run_of(steps if self._groups is not None else ())
+        self._steps_after_windows = run_of(steps if self._groups is not None else ())
         self._graph = DrivenGraph(plan if self._groups is None else self._groups)
         self._sources = self._graph.code.sources
         self._timed_rows: list[dict[str, Any]] = []
         late = None if self._groups is None else late_plan(self._groups.input, self._timed_row)
         self._late_graph = None if late is None else DrivenGraph(late)
-        self._between = run_of(() if self._groups is None else steps_before_windows(self._groups.input))
+        self._steps_before_windows = run_of(() if self._groups is None else steps_before_windows(self._groups.input))
         self._has_sessions = self._groups is not None and isinstance(self._groups.input, InSessions)
         self._watermarks = Watermarks()
         self._clocks: dict[int, PartitionClock] = {}  # by global partition number
         self._latest = dict.fromkeys(self._sources, TIME_MIN)
         self._last_pushed: dict[int, str] = {}  # by watermark: the highest partition that received a row at it
-        self._taken = 0
+        self._pushed_count = 0
         self._has_finished = False
         # Rows with missing columns: (padded with None, as pushed).
-        self._short: list[tuple[dict[str, Any], dict[str, Any]]] = []
+        self._partial_rows: list[tuple[dict[str, Any], dict[str, Any]]] = []
         self._late: list[Any] = []
         for number, source in self._sources.items() if len(self._sources) > 1 else ():
             if source.clock is not None:
@@ -145,12 +145,12 @@ class StreamDriver:
         self._timing.stated = None if time is None else microseconds_of(time)
         row = row_of(value, leaf.columns)
         if len(value) < len(row):
-            self._short.append((row, value))
-        self._taken += 1
-        with _raising_as_written():
+            self._partial_rows.append((row, value))
+        self._pushed_count += 1
+        with _unwrap_user_errors():
             for number in numbers:
                 self._push(number, partition, row)
-        self._close()
+        self._close_epoch()
 
     def _push(self, source: int, partition: int, row: dict[str, Any]) -> None:
         """Feeds a row to one source, records it if it is late, and updates the partition's watermark."""
@@ -163,30 +163,32 @@ class StreamDriver:
         def on_row(timed: dict[str, Any]) -> None:
             if pending:
                 self._graph.flush()
-                self._note_if_late(source, number, *pending.pop())
-            self._last_pushed[entry.watermark] = max(self._last_pushed.get(entry.watermark, ""), _name(number))
+                self._record_if_late(source, number, *pending.pop())
+            self._last_pushed[entry.watermark] = max(
+                self._last_pushed.get(entry.watermark, ""), _partition_name(number)
+            )
             pending.append((timed, entry.times[:3]))
 
         self._timing.on_row = on_row
         try:
-            self._graph.push(source, number, self._taken, row)
+            self._graph.push(source, number, self._pushed_count, row)
         finally:
             self._timing.on_row = None
         if pending:
-            self._note_if_late(source, number, *pending.pop())
+            self._record_if_late(source, number, *pending.pop())
         clock.state = entry.times[:3]
         self._latest[source] = max(self._latest[source], entry.latest, clock.state[0])
         if self._sources[source].clock is not None:
-            self._watermarks.advance(_name(number), clock.watermark)
+            self._watermarks.advance(_partition_name(number), clock.watermark)
 
-    def _note_if_late(self, source: int, partition: int, row: dict[str, Any], times: tuple[int, ...]) -> None:
+    def _record_if_late(self, source: int, partition: int, row: dict[str, Any], times: tuple[int, ...]) -> None:
         """Records the row just fed if it is late or has no time. ``times`` is its clock's state before the row."""
         dedup_counters = self._graph.operators.entries[source].counters()  # for distinct(within=)
         if row[TIME] is None or dedup_counters.get("rows_late"):
             self._late.append(visible(row))
         elif self._late_graph is None:
             if self._graph.operators.counters().get("rows_late"):
-                self._late += map(visible, self._between({**row, **dict.fromkeys(TIMES, row[TIME])}))
+                self._late += map(visible, self._steps_before_windows({**row, **dict.fromkeys(TIMES, row[TIME])}))
         elif not dedup_counters.get("rows_repeated"):
             self._late_graph.operators.entries[0].times = times
             self._timed_rows.append(row)
@@ -202,8 +204,8 @@ class StreamDriver:
         floor = min(microseconds_of(to), TIME_MAX - 1)
         for number, clock in [self._clock(source_number, partition) for source_number in self._numbers_of(source)]:
             clock.raise_floor(floor)
-            self._watermarks.advance(_name(number), clock.watermark)
-        self._close()
+            self._watermarks.advance(_partition_name(number), clock.watermark)
+        self._close_epoch()
 
     def idle(self, partition: int = 0, *, silence: str | Timedelta = "0s", source: Source = None) -> None:
         """Marks a partition as idle for this long, so that it stops holding back the watermark.
@@ -225,15 +227,15 @@ class StreamDriver:
             idle_duration = 0  # only idle= lets time follow the wall clock
         for number, clock in clocks:
             clock.believe_last()
-            self._watermarks.change(_name(number), "advanced", clock.watermark)
-            self._watermarks.rest(_name(number), idle_duration)
-        self._close()
+            self._watermarks.change(_partition_name(number), "advanced", clock.watermark)
+            self._watermarks.rest(_partition_name(number), idle_duration)
+        self._close_epoch()
 
     def finish(self) -> None:
         """Ends all partitions, so that all windows close and all timers fire. A second call does nothing."""
         if not self._has_finished:
             self._has_finished = True
-            self._close()
+            self._close_epoch()
 
     def rows(self) -> list[Any]:
         """Returns the rows emitted since the last call. Window results are ordered by end, key and emission time.
@@ -247,7 +249,7 @@ class StreamDriver:
         end of an early-firing interval.
         """
         if (self._graph.code.early or self._graph.changes) and not self._has_finished:
-            self._close(is_early=True)
+            self._close_epoch(is_early=True)
         rows = self._graph.take_results()
         if self._groups is None:
             return rows
@@ -260,13 +262,13 @@ class StreamDriver:
         panes: dict[str, Any] = {"pane": row.pop("pane", "on_time")}
         if replaced := row.pop("replaces", None) if self._has_sessions else None:
             panes["replaces"] = [tuple(map(datetime.datetime.fromisoformat, bounds)) for bounds in replaced]
-        return [{**result, **panes} for result in self._after(row)]
+        return [{**result, **panes} for result in self._steps_after_windows(row)]
 
     def late(self) -> list[Any]:
         """Returns the rows that came too late for their operator, or had no time, since the last call."""
         late = self._late
         self._late = []
-        return [next((original for padded, original in self._short if padded == row), row) for row in late]
+        return [next((original for padded, original in self._partial_rows if padded == row), row) for row in late]
 
     def _numbers_of(self, source: Source) -> list[int]:
         """Returns the numbers of the planned sources that read a test dataset, one per distinct ``with_time()``."""
@@ -297,19 +299,19 @@ class StreamDriver:
                 None if bound < 0 else bound for bound in ((clock.disorder, clock.future) if clock else (-1, -1))
             ]
             self._clocks[number] = PartitionClock(
-                disorder, future, self._watermarks.find(_name(number)) if has_event_time else TIME_MIN
+                disorder, future, self._watermarks.find(_partition_name(number)) if has_event_time else TIME_MIN
             )
-        if has_event_time and self._watermarks.state(_name(number)) == "idle":
+        if has_event_time and self._watermarks.state(_partition_name(number)) == "idle":
             self._clocks[number].raise_floor(self._watermarks.combined)
         return number, self._clocks[number]
 
-    def _close(self, *, is_early: bool = False) -> None:
+    def _close_epoch(self, *, is_early: bool = False) -> None:
         """Ends an epoch at the current watermark, so that the operators emit the results that are due."""
         watermark = TIME_MAX if self._has_finished else self._watermarks.combined
         # Session operators process rows in watermark order, and then in partition order.
         is_prompt = self._last_pushed.get(watermark, "") <= self._watermarks.slowest
         self._last_pushed = {mark: name for mark, name in self._last_pushed.items() if mark >= watermark + is_prompt}
-        with _raising_as_written():
+        with _unwrap_user_errors():
             self._graph.close(watermark, self._latest, is_early=is_early, is_prompt=is_prompt)
             self._graph.operators.counters()
             if self._late_graph is not None:
@@ -317,13 +319,13 @@ class StreamDriver:
                 self._late += map(visible, self._late_graph.take_results())
 
 
-def _name(partition: int) -> str:
+def _partition_name(partition: int) -> str:
     """Returns a partition's name, zero-padded so that names sort like numbers."""
     return f"{partition:012}"
 
 
 @contextlib.contextmanager
-def _raising_as_written() -> Iterator[None]:
+def _unwrap_user_errors() -> Iterator[None]:
     """Re-raises a user function's original exception instead of UserCodeError, with the location as a note."""
     try:
         yield

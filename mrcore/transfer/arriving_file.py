@@ -43,7 +43,7 @@ class ArrivingFile:
 
     def __init__(self, folder: bytes, wanted: Input, *, sync: bool = False, evict: bool = False) -> None:
         name = (wanted.target or wanted.name).encode()
-        self._wanted = wanted
+        self._input = wanted
         self._sync = sync
         self._evict = evict and not wanted.digest  # verify() reads such a file again
         self.path = os.path.join(folder, name if wanted.partition == WHOLE else slice_name(name, *wanted.portion))
@@ -54,7 +54,7 @@ class ArrivingFile:
         self.proof = b""
 
     @property
-    def is_summed(self) -> bool:
+    def has_checksum(self) -> bool:
         """Whether the file's checksum is known, so that all bytes must be passed to :meth:`add`."""
         return self._check is not None
 
@@ -81,17 +81,17 @@ class ArrivingFile:
             InputError: the file cannot be read.
             MrcoreError: the sync failed.
         """
-        if self._check is not None and self._check.digest() != self._wanted.check:
+        if self._check is not None and self._check.digest() != self._input.check:
             raise CorruptionError(f"a fetched file fails its checksum: {shown(self.path)}")
-        digest = self._wanted.digest
-        if self._wanted.partition == WHOLE:
+        digest = self._input.digest
+        if self._input.partition == WHOLE:
             if digest and output_digest(self._part) != digest:
                 raise CorruptionError(f"a fetched file differs from the verified result: {shown(self.path)}")
         else:
             if digest:
-                check_slice(self._part, self._wanted.partition, self.proof, digest)
+                check_slice(self._part, self._input.partition, self.proof, digest)
             with RunReader(self._part) as reader:
-                if any(segment.partition != self._wanted.partition for segment in reader.check_footer()):
+                if any(segment.partition != self._input.partition for segment in reader.check_footer()):
                     raise CorruptionError(f"a fetched slice belongs to another partition: {shown(self.path)}")
         if self._sync:
             with writing(self.path):

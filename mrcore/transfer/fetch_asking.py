@@ -42,7 +42,7 @@ TURN_NS = 10_000_000_000
 PAUSES_NS = (200_000_000, 500_000_000, 1_000_000_000)
 
 
-class Asking:
+class FetchScheduler:
     """Decides when to connect to each holder, what to request, and when to hedge or retry. It does no I/O.
 
     Args:
@@ -69,45 +69,45 @@ class Asking:
         self._turns: dict[Holder, None] = {}  # holders that have connections
         self._queue: dict[Holder, None] = {}  # holders waiting for a turn
         self._paused: dict[Holder, None] = {}
-        self._stirred: dict[Holder, None] = {}
+        self._dirty: dict[Holder, None] = {}
         self._numbers = itertools.count(1)
         self.actions: list[Action] = []
         self.now_ns = 0
 
     @property
     def deadline_ns(self) -> int | None:
-        """When :meth:`end_waits` must be called next, or None if there is no deadline."""
+        """When :meth:`handle_timeouts` must be called next, or None if there is no deadline."""
         times = [min(connection.deadline_ns, connection.late_ns) for connection in self.connections.values()]
         times += [holder.resumes_ns for holder in self._paused]
         times += [holder.since_ns + TURN_NS for holder in self._turns if self._queue]
         return min(times, default=None)
 
-    def stir(self, holder: Holder) -> None:
-        """Marks a holder for re-examination by the next :meth:`go_on`."""
-        self._stirred[holder] = None
+    def mark_dirty(self, holder: Holder) -> None:
+        """Marks a holder for re-examination by the next :meth:`schedule`."""
+        self._dirty[holder] = None
 
-    def go_on(self) -> None:
+    def schedule(self) -> None:
         """Emits all requests and connections that are possible now."""
-        self._look_after_stirred()
+        self._process_dirty()
         self._give_turns()
 
     # ---- holders and connections -----------------------------------------------------------
 
-    def end_waits(self) -> None:
+    def handle_timeouts(self) -> None:
         """Resumes paused holders, closes timed-out connections, and hedges late ones."""
         for holder in [holder for holder in self._paused if holder.resumes_ns <= self.now_ns]:
             del self._paused[holder]
-            self.stir(holder)
+            self.mark_dirty(holder)
         for connection in [
             candidate for candidate in self.connections.values() if candidate.deadline_ns <= self.now_ns
         ]:
             was_idle = connection.is_idle
-            connection.holder.is_narrow |= connection.is_open and not was_idle
+            connection.holder.needs_small_packets |= connection.is_open and not was_idle
             self.close(connection)
             if not was_idle:
                 self.fail(connection.holder)
         for connection in [candidate for candidate in self.connections.values() if candidate.late_ns <= self.now_ns]:
-            self._look_elsewhere(connection)
+            self._handle_late(connection)
 
     def pause(self, holder: Holder, pause_ns: int) -> None:
         """Suspends requests to a holder for ``pause_ns``."""
@@ -137,9 +137,9 @@ class Asking:
     def open(self, connection: Connection) -> None:
         """Records that a connection has completed its greeting and can carry requests."""
         connection.is_open = True
-        connection.be_in_time()
+        connection.clear_late()
         self._hedges.note_connection(self.now_ns - connection.begun_ns)
-        self.stir(connection.holder)
+        self.mark_dirty(connection.holder)
 
     def close(self, connection: Connection) -> None:
         """Closes a connection and reassigns its files."""
@@ -158,14 +158,14 @@ class Asking:
             del self._turns[holder]
         self._sizes.give(sum(request.left for request in connection.requests))
         files = [file for request in connection.requests for file in request.leave(connection)]
-        files = list(dict.fromkeys([*files, *connection.rests]))
+        files = list(dict.fromkeys([*files, *connection.partial_files]))
         for file in files[1:] + files[:1]:
             self._release(file)
 
-    def _look_after_stirred(self) -> None:
+    def _process_dirty(self) -> None:
         """Sends requests to the marked holders that are connected, and queues the others if they have work."""
-        dirty = self._stirred
-        self._stirred = {}
+        dirty = self._dirty
+        self._dirty = {}
         for holder in dirty:
             if holder.connections:
                 self._fill(holder)
@@ -186,7 +186,7 @@ class Asking:
     def _begin_turn(self, holder: Holder) -> None:
         self._turns[holder] = None
         holder.since_ns = self.now_ns
-        holder.has_given = False
+        holder.has_sent_data = False
         self._dial(holder)
 
     def _end_turn(self) -> bool:
@@ -195,9 +195,9 @@ class Asking:
         for holder in idle or [holder for holder in self._turns if holder.since_ns + TURN_NS <= self.now_ns]:
             for connection in list(holder.connections):
                 self.close(connection)
-            if not idle and not holder.has_given:
+            if not idle and not holder.has_sent_data:
                 self.fail(holder)
-            self._look_after_stirred()
+            self._process_dirty()
             return True
         return False
 
@@ -209,11 +209,11 @@ class Asking:
             self.connections[connection.number] = connection
             holder.connections.append(connection)
             address = holder.addresses[holder.dials % len(holder.addresses)]
-            self.actions.append(Connect(connection.number, address, holder.is_narrow))
+            self.actions.append(Connect(connection.number, address, holder.needs_small_packets))
 
     # ---- requests --------------------------------------------------------------------------
 
-    def hear(self, number: int) -> Connection | None:
+    def record_activity(self, number: int) -> Connection | None:
         """Extends a connection's silence timeout and returns the connection, or None if it was closed."""
         connection = self.connections.get(number)
         if connection is not None:
@@ -225,17 +225,17 @@ class Asking:
         request = connection.requests[0]
         request.has_begun = True
         self._hedges.note_answer(request, connection, self.now_ns)
-        connection.be_in_time()
+        connection.clear_late()
         for loser in [rival for rival in request.rivals if rival is not connection]:
             self.close(loser)
-        self.stir(connection.holder)
+        self.mark_dirty(connection.holder)
 
     def end_request(self, connection: Connection) -> None:
         """Completes a connection's oldest request, and returns its unused bytes to the in-flight budget."""
         self._sizes.give(connection.requests.popleft().left)
-        connection.be_in_time()
-        self._expect(connection)
-        self.stir(connection.holder)
+        connection.clear_late()
+        self._arm_hedge_timer(connection)
+        self.mark_dirty(connection.holder)
 
     def _fill(self, holder: Holder) -> None:
         """Sends a request on each ready connection of a holder, and opens another connection if work remains."""
@@ -263,18 +263,18 @@ class Asking:
             file.connection = connection
         if len(connection.requests) == 1:
             connection.deadline_ns = self.now_ns + SILENCE_NS
-            self._expect(connection)
+            self._arm_hedge_timer(connection)
         inputs = tuple([file.input for file in request.files])
         self.actions.append(Ask(connection.number, inputs, request.files[0].asked_to, request.left))
 
-    def _expect(self, connection: Connection) -> None:
+    def _arm_hedge_timer(self, connection: Connection) -> None:
         """Sets when the connection's next answer counts as late, if all its files have other holders."""
         request = next(iter(connection.requests), None)
         if request is not None and not request.has_begun and all(len(file.holders) > 1 for file in request.files):
             connection.due_ns = self.now_ns
             connection.late_ns = self._hedges.answer_late_ns(self.now_ns)
 
-    def _look_elsewhere(self, connection: Connection) -> None:
+    def _handle_late(self, connection: Connection) -> None:
         """Handles a late connection or answer by offering its files to other holders.
 
         It runs again each time the wait has doubled.
@@ -289,11 +289,11 @@ class Asking:
         if holder.late > 1 or not connection.is_open:
             for file in [file for file in holder.waiting if len(file.holders) > 1]:
                 self._release(file)
-        candidates = self._others(connection.requests[0]) if connection.is_open else []
+        candidates = self._hedge_candidates(connection.requests[0]) if connection.is_open else []
         if candidates:
             best = min(candidates, key=lambda holder: holder.rank(self.now_ns))
             best.late_elsewhere[connection] = None
-            self.stir(best)
+            self.mark_dirty(best)
 
     def _hedge(self, connection: Connection) -> None:
         """Uses an idle connection to duplicate a request that is late at another holder, if the budget allows."""
@@ -301,13 +301,13 @@ class Asking:
         while holder.late_elsewhere and connection.is_idle:
             late, _ = holder.late_elsewhere.popitem()
             request = late.requests[0] if late.is_late and late.number in self.connections else None
-            if request is None or holder not in self._others(request):
+            if request is None or holder not in self._hedge_candidates(request):
                 continue  # already answered, or hedged elsewhere
             if not self._hedges.take():
                 return
             self._ask(connection, request.files, request.rivals, request.since_ns)
 
-    def _others(self, request: Request) -> list[Holder]:
+    def _hedge_candidates(self, request: Request) -> list[Holder]:
         """Returns the available holders that have all files of a request and have not been asked for them yet."""
         if len(request.rivals) > HEDGES_MAX:
             return []

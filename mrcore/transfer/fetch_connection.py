@@ -45,7 +45,7 @@ Answers are this large only while few connections are busy (:mod:`mrcore.transfe
 SPLICE_BYTES = 64 << 10  # the minimum size for splice(2)
 PIPE_BYTES = 1 << 20
 MOVE_BYTES = PIPE_BYTES
-SOON_S = 0.5  # the time limit of one move; far below the timeout for a silent holder
+MOVE_TIME_S = 0.5  # the time limit of one move; far below the timeout for a silent holder
 
 
 class FetchConnection:
@@ -81,10 +81,10 @@ class FetchConnection:
         self._stream: socket.socket | BufferedTls = self._peer  # carries the bytes of the protocol
         self._proofs = proofs
         self.proof = b""
-        self._changing = threading.Lock()  # prevents shutting down a descriptor that was closed and reused
+        self._socket_lock = threading.Lock()  # prevents shutting down a descriptor that was closed and reused
         self._is_over = False
         self._asks: dict[int, Ask] = {}  # pending requests by number
-        self._asked = 0
+        self._request_count = 0
         self._end: ReaderEnd | None = None
         self._pipe: tuple[int, ...] = ()
         self._buffer = memoryview(b"")
@@ -93,7 +93,7 @@ class FetchConnection:
         return self
 
     def __exit__(self, *error: object) -> None:
-        with self._changing:
+        with self._socket_lock:
             self._peer.close()
         for fd in self._pipe:
             os.close(fd)
@@ -101,10 +101,10 @@ class FetchConnection:
     def interrupt(self) -> None:
         """Aborts the current blocking call of the connection's thread, and makes all later calls fail."""
         self._is_over = True
-        with self._changing, contextlib.suppress(OSError):
+        with self._socket_lock, contextlib.suppress(OSError):
             self._peer.shutdown(socket.SHUT_RDWR)
 
-    def _go_on(self) -> None:
+    def _raise_if_interrupted(self) -> None:
         if self._is_over:  # interrupt() may have run before there was a socket to shut down
             raise ConnectionAbortedError
 
@@ -126,7 +126,7 @@ class FetchConnection:
         self._peer.setblocking(False)
         with contextlib.suppress(BlockingIOError):
             self._peer.connect(address)
-        self._go_on()
+        self._raise_if_interrupted()
         poller = select.poll()
         poller.register(self._peer, select.POLLOUT)
         poller.poll()
@@ -142,10 +142,10 @@ class FetchConnection:
             self._greet(self._stream.handshake())
 
     def _replace(self, peer: socket.socket) -> None:
-        with self._changing:
+        with self._socket_lock:
             self._peer.close()
             self._peer = peer
-        self._go_on()
+        self._raise_if_interrupted()
 
     def _greet(self, binding: bytes) -> None:
         self._end = ReaderEnd(self._job, self._key, os.urandom(NONCE_BYTES), binding)
@@ -162,8 +162,8 @@ class FetchConnection:
         """Sends a request."""
         assert self._end is not None
         names = [file.name for file in ask.inputs]
-        self._asks[self._asked] = ask
-        self._asked += 1
+        self._asks[self._request_count] = ask
+        self._request_count += 1
         first = ask.inputs[0]
         request = self._end.ask(first.partition, names, ask.offset, ask.bytes_max, proofs=self._proofs, keys=first.keys)
         self._stream.sendall(request)
@@ -187,11 +187,11 @@ class FetchConnection:
     def _receive_all(self, size: int) -> bytes:
         received = 0
         while received < size:
-            received += _some(self._stream.recv_into(self._buffer[received:size]))
+            received += _require_progress(self._stream.recv_into(self._buffer[received:size]))
         return bytes(self._buffer[:size])
 
     def move(self, size: int, piece: Piece, *, unseen: bool) -> tuple[int, memoryview]:
-        """Receives up to ``size`` bytes into a file. Stops early when the buffer is full or after ``SOON_S``.
+        """Receives up to ``size`` bytes into a file. Stops early when the buffer is full or after ``MOVE_TIME_S``.
 
         Args:
             unseen: the caller does not need the bytes, so they may be spliced through a pipe, which saves a copy.
@@ -200,7 +200,7 @@ class FetchConnection:
             The number of bytes, and a view of them that is valid until the next call. The view is empty if they were
             spliced.
         """
-        deadline = time.monotonic() + SOON_S
+        deadline = time.monotonic() + MOVE_TIME_S
         if unseen and size >= SPLICE_BYTES and self._tls is None:
             return self._splice(min(size, MOVE_BYTES), piece, deadline), self._buffer[:0]
         if size >= LARGE_ANSWER_BYTES and len(self._buffer) < MOVE_BYTES:
@@ -211,7 +211,7 @@ class FetchConnection:
             count = self._stream.recv_into(self._buffer[received:size])
             if not count and received:
                 break  # the next call reports the end of the stream
-            received += _some(count)
+            received += _require_progress(count)
         piece.write(self._buffer[:received])
         return received, self._buffer[:received]
 
@@ -226,17 +226,17 @@ class FetchConnection:
             count = os.splice(self._peer.fileno(), self._pipe[1], size - moved)
             if not count and moved:
                 break
-            piece.drain(self._pipe[0], _some(count))
+            piece.drain(self._pipe[0], _require_progress(count))
             moved += count
         return moved
 
     def skip(self, size: int) -> None:
         """Receives and discards the next ``size`` bytes."""
         while size:
-            size -= _some(self._stream.recv_into(self._buffer[:size]))
+            size -= _require_progress(self._stream.recv_into(self._buffer[:size]))
 
 
-def _some(count: int) -> int:
+def _require_progress(count: int) -> int:
     if not count:
         raise ProtocolError("the serving worker closed the connection")
     return count

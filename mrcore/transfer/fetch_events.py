@@ -144,7 +144,7 @@ class HolderBusy(NamedTuple):
 
 
 class TimePassed(NamedTuple):
-    """It is later than :attr:`mrcore.transfer.fetching.Fetching.deadline_ns`."""
+    """It is later than :attr:`mrcore.transfer.fetching.FetchPolicy.deadline_ns`."""
 
 
 Event = (

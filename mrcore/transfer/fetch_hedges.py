@@ -30,29 +30,30 @@ AVOID_NS = 2_000_000_000
 """How long a holder that was late twice in a row is avoided for files that have other holders."""
 NEVER = 1 << 62
 
-_TIMES = 256  # the number of recent latencies kept
-_MEDIANS = 4
+_WINDOW_SIZE = 256  # the number of recent latencies kept
+_MEDIAN_FACTOR = 4
 _PRICE = 20  # requests needed to earn one hedge
 _CREDIT = 2 * _PRICE
 _CREDIT_MAX = 10 * _PRICE
 
 
-class _Times:
+class _LatencyWindow:
     """A window of recent latencies, from which the threshold for hedging is derived."""
 
     def __init__(self, least_ns: int) -> None:
         self._least_ns = least_ns
         # An initial guess, which matters until there are about 20 samples.
-        self._took = deque([CONNECT_LATE_NS_MIN], _TIMES)
+        self._latencies_ns = deque([CONNECT_LATE_NS_MIN], _WINDOW_SIZE)
 
     def note(self, took_ns: int) -> None:
-        self._took.append(took_ns)
+        self._latencies_ns.append(took_ns)
 
     def late_ns(self) -> int:
         """Returns the 95th percentile, capped at a multiple of the median, and no less than the minimum."""
-        latencies = sorted(self._took)
+        latencies = sorted(self._latencies_ns)
         return max(
-            self._least_ns, min(latencies[(len(latencies) * 95 - 1) // 100], _MEDIANS * latencies[len(latencies) // 2])
+            self._least_ns,
+            min(latencies[(len(latencies) * 95 - 1) // 100], _MEDIAN_FACTOR * latencies[len(latencies) // 2]),
         )
 
 
@@ -72,8 +73,8 @@ class Hedges:
         self._is_on = is_on
         self._credit = _CREDIT
         self._counts = counts
-        self._connects = _Times(CONNECT_LATE_NS_MIN)
-        self._answers = _Times(LATE_NS_MIN)
+        self._connects = _LatencyWindow(CONNECT_LATE_NS_MIN)
+        self._answers = _LatencyWindow(LATE_NS_MIN)
         self.sent = 0
         self.won = 0
 

@@ -44,9 +44,9 @@ class File:
         self.state = FileState.WAITING
         self.holder: Holder | None = None
         self.connection: Connection | None = None
-        self.take(source)
+        self.reset(source)
 
-    def take(self, told: Input) -> None:
+    def reset(self, told: Input) -> None:
         """Resets the progress, and adopts the latest description of the input."""
         self.input = told
         self.size = told.size
@@ -93,7 +93,8 @@ class Connection:
     """A connection to a holder.
 
     Attributes:
-        rests: partly requested files. Their remainder is requested on this connection, so that bytes arrive in order.
+        partial_files: partly requested files. Their remainder is requested on this connection, so that bytes arrive in
+            order.
         begun_ns: when connecting started.
         deadline_ns: when it times out unless there is activity.
         due_ns: when the wait for the current answer started.
@@ -111,9 +112,9 @@ class Connection:
         self.is_open = False
         self.is_late = False
         self.requests: deque[Request] = deque()
-        self.rests: deque[File] = deque()
+        self.partial_files: deque[File] = deque()
 
-    def be_in_time(self) -> None:
+    def clear_late(self) -> None:
         """Cancels the hedge timer and clears ``is_late``."""
         self.late_ns = NEVER
         self.is_late = False
@@ -139,12 +140,12 @@ class Holder:
         is_given_up: whether it has failed too often. Reset when it is named as a holder again.
         resumes_ns: the end of its pause, during which it gets no requests or connections.
         since_ns: when its turn began.
-        has_given: whether it has sent data in this turn.
+        has_sent_data: whether it has sent data in this turn.
         busy_since_ns: since when all its answers have been BUSY.
         late_elsewhere: connections to other holders, with late requests that this holder could hedge.
         late: the number of consecutive late answers.
         avoided_ns: until this time, other holders are preferred for replicated files.
-        is_narrow: whether it fell silent after a greeting, which suggests that large packets are dropped.
+        needs_small_packets: whether it fell silent after a greeting, which suggests that large packets are dropped.
     """
 
     def __init__(self, name: str) -> None:
@@ -157,8 +158,8 @@ class Holder:
         self.resumes_ns = 0
         self.since_ns = 0
         self.is_given_up = False
-        self.has_given = False
-        self.is_narrow = False
+        self.has_sent_data = False
+        self.needs_small_packets = False
         self.busy_since_ns: int | None = None
         self.late_elsewhere: dict[Connection, None] = {}
         self.late = 0
@@ -180,7 +181,7 @@ class Holder:
         is_free = not self.waiting and any(connection.is_open for connection in self.connections)
         return self.failures, is_late + (self.avoided_ns > now_ns), not is_free
 
-    def learn(self, addresses: tuple[str, ...]) -> None:
+    def update_addresses(self, addresses: tuple[str, ...]) -> None:
         """Updates the holder's addresses, and revives it if it was given up, since this information is newer."""
         self.addresses = addresses
         if self.is_given_up:
@@ -192,8 +193,8 @@ class Holder:
         self.failures = failures
         self.busy_since_ns = None
 
-    def thank(self) -> None:
+    def record_success(self) -> None:
         """Records that the holder has responded, which resets its failure count."""
         self.failures = 0
         self.busy_since_ns = None
-        self.has_given = True
+        self.has_sent_data = True

@@ -62,7 +62,7 @@ class RequestSizes:
         """
         waiting = connection.holder.waiting
         bytes_max = self._next_bytes
-        first = connection.rests.popleft() if connection.rests else next(iter(waiting), None)
+        first = connection.partial_files.popleft() if connection.partial_files else next(iter(waiting), None)
         if first is None or (first.size is not None and first.size - first.asked_to >= bytes_max):
             return [first] if first else []
         count = 1 + bytes_max * self._begun // max(1, self._begun_bytes) if self._begun else NAMES_MAX

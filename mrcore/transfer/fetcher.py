@@ -45,7 +45,7 @@ from mrcore.transfer.fetch_events import (
 )
 from mrcore.transfer.fetch_hedges import NEVER, Hedges
 from mrcore.transfer.fetch_sizes import IN_FLIGHT_MAX
-from mrcore.transfer.fetching import Fetching
+from mrcore.transfer.fetching import FetchPolicy
 from mrcore.transfer.transfer_counts import TransferCounts
 from mrcore.wire.fetch_messages import Kind
 
@@ -81,7 +81,7 @@ class _Link:
         self.connection = connection
         self.asks: deque[Ask] = deque()
         self.is_closed = False
-        self.has_news = threading.Condition(lock)
+        self.wakeup = threading.Condition(lock)
 
 
 class Fetcher:
@@ -130,13 +130,13 @@ class Fetcher:
         self._folder = folder
         self._job = job
         self._key = key
-        self._tell = tell
+        self._on_result = tell
         self._tls = tls
         self._disk = disk
         self._sync = sync
         self._evict = evict
         self.hedges = Hedges(is_on=hedge, counts=counts)
-        self._core = Fetching(IN_FLIGHT_MAX // shares, max(1, HOLDERS_MAX // shares), self.hedges)
+        self._core = FetchPolicy(IN_FLIGHT_MAX // shares, max(1, HOLDERS_MAX // shares), self.hedges)
         self._due_ns = 0  # when the timer thread will wake
         self._lock = threading.RLock()
         self._has_deadline = threading.Condition(self._lock)
@@ -144,10 +144,10 @@ class Fetcher:
         self._files: dict[InputKey, ArrivingFile] = {}
         self._hedged: dict[InputKey, bool] = {}  # for each requested file, whether it was hedged
         self._fetched: list[Fetched] = []
-        self._news: deque[Fetched | ReportLost | MrcoreError] = deque()
+        self._pending_results: deque[Fetched | ReportLost | MrcoreError] = deque()
         self._spare = 0  # bytes reserved from the budget but not yet assigned to a file
         self._is_over = False
-        self._threads = [threading.Thread(target=self._keep_time, name="fetch-clock", daemon=True)]
+        self._threads = [threading.Thread(target=self._run_timer, name="fetch-clock", daemon=True)]
         self._threads[0].start()
 
     def add(self, inputs: Iterable[Input]) -> None:
@@ -155,22 +155,22 @@ class Fetcher:
 
         If several outputs come from the same task, the last one wins.
         """
-        self._hear(InputsAdded(tuple(inputs)))
+        self._handle_event(InputsAdded(tuple(inputs)))
 
-    def insist(self, lost: ReportLost) -> None:
+    def retry_unreachable(self, lost: ReportLost) -> None:
         """Retries a file that was unreachable, unless a new location has been provided since.
 
         If it is still unavailable, that is reported again.
         """
         if lost.reason is LossReason.UNREACHABLE:
-            self._hear(StillWanted(lost.input))
+            self._handle_event(StillWanted(lost.input))
 
     def forget(self, fetched: Iterable[Fetched]) -> None:
         """Records that the caller has removed fetched files, so that they can be requested again."""
         removed_keys = {file.path: file.input.key for file in fetched}
         with self._lock:
             self._fetched = [file for file in self._fetched if file.path not in removed_keys]
-        self._hear(FilesRemoved(tuple(removed_keys.values())))
+        self._handle_event(FilesRemoved(tuple(removed_keys.values())))
 
     def close(self) -> None:
         """Stops all transfers at once, and removes incomplete files."""
@@ -206,25 +206,25 @@ class Fetcher:
 
     def _stop(self) -> None:
         self._is_over = True
-        self._news.clear()
+        self._pending_results.clear()
         self._has_deadline.notify_all()
         for number in list(self._links):
             self._close_link(number)
 
     # ---- the policy ------------------------------------------------------------------------
 
-    def _hear(self, event: Event) -> None:
+    def _handle_event(self, event: Event) -> None:
         """Passes an event to the policy, executes its actions, and reports the results."""
         self._decide(event)
         self._report()
 
     def _report(self) -> None:
         """Passes the pending results to the caller's callback, without holding the lock."""
-        while self._news:
+        while self._pending_results:
             with self._lock:
-                result = self._news.popleft() if self._news else None
+                result = self._pending_results.popleft() if self._pending_results else None
             if result is not None:
-                self._tell(result)
+                self._on_result(result)
 
     def _decide(self, event: Event) -> None:
         """Passes an event to the policy and executes its actions. Wakes the timer if the deadline has moved up."""
@@ -233,11 +233,11 @@ class Fetcher:
                 return
             hedges_before = self.hedges.sent
             for action in self._core.handle(event, time.monotonic_ns()):
-                self._do(action, has_hedged=self.hedges.sent > hedges_before)
+                self._execute(action, has_hedged=self.hedges.sent > hedges_before)
             if (self._core.deadline_ns or NEVER) < self._due_ns:
                 self._has_deadline.notify()
 
-    def _do(self, action: Action, *, has_hedged: bool) -> None:
+    def _execute(self, action: Action, *, has_hedged: bool) -> None:
         match action:
             case Connect(number, address, in_small_packets):
                 connection = FetchConnection(
@@ -252,7 +252,7 @@ class Fetcher:
                 for key in [file.key for file in inputs]:
                     self._hedged[key] = self._hedged.get(key, False) or (has_hedged and key in self._hedged)
                 self._links[number].asks.append(action)
-                self._links[number].has_news.notify()
+                self._links[number].wakeup.notify()
             case Close(number):
                 self._close_link(number)
             case Discard(source) if source.key in self._files:
@@ -260,20 +260,20 @@ class Fetcher:
             case ReportLost(source, reason):
                 self._counts.add(reason.value)
                 self._hedged.pop(source.key, None)
-                self._news.append(action)
+                self._pending_results.append(action)
 
     def _close_link(self, number: int) -> None:
         link = self._links.pop(number)
         link.is_closed = True
         link.connection.interrupt()
-        link.has_news.notify()
+        link.wakeup.notify()
 
     def _forget(self, file: ArrivingFile) -> None:
         """Removes a partial file, and keeps its disk reservation for other files."""
         file.remove()
         self._spare += file.taken
 
-    def _keep_time(self) -> None:
+    def _run_timer(self) -> None:
         """Runs the timer thread, which sends TimePassed to the policy at each of its deadlines."""
         while True:
             with self._lock:
@@ -285,7 +285,7 @@ class Fetcher:
                     self._due_ns = due_ns or NEVER
                     self._has_deadline.wait(None if due_ns is None else (due_ns - now_ns) / 1e9)
                     continue
-            self._hear(TimePassed())
+            self._handle_event(TimePassed())
 
     # ---- the thread of a connection --------------------------------------------------------
 
@@ -294,7 +294,7 @@ class Fetcher:
         try:
             with link.connection:
                 link.connection.dial()
-                self._hear(Connected(link.number))
+                self._handle_event(Connected(link.number))
                 while self._send_asks(link):
                     self._take_answer(link)
         except (OSError, ProtocolError, AuthenticationError):
@@ -312,14 +312,14 @@ class Fetcher:
             is_first = not self._is_over
             self._stop()
         if is_first:
-            self._tell(error)
+            self._on_result(error)
 
     def _send_asks(self, link: _Link) -> bool:
         """Sends the queued requests, waiting for one if none is pending. Returns False if the link was closed."""
         while True:
             with self._lock:
                 while not (link.asks or link.is_closed or link.connection.is_waiting):
-                    link.has_news.wait()
+                    link.wakeup.wait()
                 if link.is_closed or not link.asks:
                     return not link.is_closed
                 ask = link.asks.popleft()
@@ -329,9 +329,9 @@ class Fetcher:
         """Reads one answer, writes its bytes, and publishes the file if it is now complete."""
         source, answer = link.connection.answer()
         if answer.kind is Kind.BUSY:
-            self._hear(HolderBusy(link.number, answer.value * 1_000_000))
+            self._handle_event(HolderBusy(link.number, answer.value * 1_000_000))
         elif answer.kind in _REFUSALS:
-            self._hear(FileRefused(link.number, _REFUSALS[answer.kind]))
+            self._handle_event(FileRefused(link.number, _REFUSALS[answer.kind]))
         else:
             file, piece = self._begin(link, source, answer.value)
             with piece, piece.receiving(answer.behind):
@@ -362,7 +362,7 @@ class Fetcher:
     def _take_bytes(self, link: _Link, file: ArrivingFile, piece: Piece, remaining: int) -> None:
         """Receives ``remaining`` bytes into a file, reporting progress and sending pipelined requests in between."""
         while remaining:
-            count, data = link.connection.move(remaining, piece, unseen=not file.is_summed)
+            count, data = link.connection.move(remaining, piece, unseen=not file.has_checksum)
             with self._lock:
                 self._check_open(link)
                 file.add(count, data)
@@ -377,7 +377,7 @@ class Fetcher:
         try:
             file.verify()
         except (CorruptionError, InputError):
-            return self._hear(FileRefused(link.number, LossReason.CORRUPT))
+            return self._handle_event(FileRefused(link.number, LossReason.CORRUPT))
         with self._lock:
             self._check_open(link)
             file.publish()
@@ -385,5 +385,5 @@ class Fetcher:
             self._counts.add("stored")
             holder = next((place.holder for place in source.places if link.address in place.addresses), link.address)
             self._fetched.append(Fetched(source, file.path, file.written, holder, self._hedged.pop(source.key, False)))
-            self._news.append(self._fetched[-1])
-        return self._hear(FileStored(link.number))
+            self._pending_results.append(self._fetched[-1])
+        return self._handle_event(FileStored(link.number))

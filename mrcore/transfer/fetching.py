@@ -12,7 +12,7 @@ a retry.
 from __future__ import annotations
 
 from mrcore.base.ids import LossReason
-from mrcore.transfer.fetch_asking import HOLDERS_MAX, Asking
+from mrcore.transfer.fetch_asking import HOLDERS_MAX, FetchScheduler
 from mrcore.transfer.fetch_events import (
     Action,
     BytesWritten,
@@ -44,7 +44,7 @@ BUSY_NS = 60_000_000_000  # a holder that is busy for longer is treated as unres
 DAMAGES_MAX = 2
 
 
-class Fetching:
+class FetchPolicy:
     """The state of all fetches of one task, or of one driver.
 
     Args:
@@ -57,17 +57,17 @@ class Fetching:
         self, in_flight_max: int = IN_FLIGHT_MAX, holders_max: int = HOLDERS_MAX, hedges: Hedges | None = None
     ) -> None:
         self._sizes = RequestSizes(in_flight_max)
-        self._asking = Asking(self._sizes, hedges or Hedges(), holders_max, self._release)
+        self._scheduler = FetchScheduler(self._sizes, hedges or Hedges(), holders_max, self._assign_holder)
         self._files: dict[InputKey, File] = {}
 
     @property
     def deadline_ns(self) -> int | None:
         """When :class:`TimePassed` must be sent next, or None if there is no deadline."""
-        return self._asking.deadline_ns
+        return self._scheduler.deadline_ns
 
     def handle(self, event: Event, now_ns: int) -> list[Action]:
         """Processes an event, and returns the actions to execute in order."""
-        self._asking.now_ns = now_ns
+        self._scheduler.now_ns = now_ns
         if isinstance(event, InputsAdded):
             for source in event.inputs:
                 self._add(source)
@@ -77,40 +77,40 @@ class Fetching:
         elif isinstance(event, StillWanted):
             file = self._files.get(event.input.key)
             if file is not None and file.state is FileState.LOST and file.input == event.input:
-                self._insist(file)
+                self._retry_lost(file)
         elif isinstance(event, TimePassed):
-            self._asking.end_waits()
-        elif (connection := self._asking.hear(event.connection)) is not None:
-            self._hear(connection, event)
-        self._asking.go_on()
-        actions = self._asking.actions
-        self._asking.actions = []
+            self._scheduler.handle_timeouts()
+        elif (connection := self._scheduler.record_activity(event.connection)) is not None:
+            self._handle_connection_event(connection, event)
+        self._scheduler.schedule()
+        actions = self._scheduler.actions
+        self._scheduler.actions = []
         return actions
 
-    def _hear(self, connection: Connection, event: Event) -> None:
+    def _handle_connection_event(self, connection: Connection, event: Event) -> None:
         # The first answer wins a hedged request, but a refusal does not: a rival may still have the file.
         if isinstance(event, FileBegan | FileRefused) and not connection.requests[0].has_begun:
             if isinstance(event, FileRefused) and len(connection.requests[0].rivals) > 1:
-                return self._leave_others(connection)
-            self._asking.begin_answer(connection)
+                return self._withdraw_from_hedge(connection)
+            self._scheduler.begin_answer(connection)
         match event:
             case Connected():
-                self._asking.open(connection)
+                self._scheduler.open(connection)
             case ConnectionBroke():
-                self._asking.drop(connection)
-                self._asking.fail(connection.holder)
+                self._scheduler.drop(connection)
+                self._scheduler.fail(connection.holder)
             case FileBegan(size=size):
                 self._begin(connection, size)
             case BytesWritten(size=size):
                 self._count(connection, size)
             case FileStored():
-                connection.holder.thank()
-                self._pass(connection).state = FileState.STORED
+                connection.holder.record_success()
+                self._pop_current_file(connection).state = FileState.STORED
             case FileRefused(reason=reason):
-                connection.holder.thank()
-                self._spoil(self._pass(connection), connection.holder, reason)
+                connection.holder.record_success()
+                self._handle_bad_copy(self._pop_current_file(connection), connection.holder, reason)
             case HolderBusy(after_ns=after_ns):
-                self._put_off(connection, after_ns)
+                self._handle_busy(connection, after_ns)
         return None
 
     # ---- files -----------------------------------------------------------------------------
@@ -119,7 +119,7 @@ class Fetching:
         """Adds a requested file, or updates its holders. A lost file, or another attempt's output, starts over."""
         assert source.places and all(place.addresses for place in source.places), source
         for place in source.places:
-            self._asking.holders.setdefault(place.holder, Holder(place.holder)).learn(place.addresses)
+            self._scheduler.holders.setdefault(place.holder, Holder(place.holder)).update_addresses(place.addresses)
         file = self._files.get(source.key)
         if file is None:
             file = File(source)
@@ -132,30 +132,30 @@ class Fetching:
             file.input = source
             file.holders = [place.holder for place in source.places]
         if file.state is not FileState.ASKED:
-            self._release(file)
+            self._assign_holder(file)
 
-    def _insist(self, file: File) -> None:
+    def _retry_lost(self, file: File) -> None:
         """Retries a lost file, giving each holder that was given up one more try after a pause."""
-        for holder in [candidate for name in file.holders if (candidate := self._asking.holders[name]).is_given_up]:
-            self._asking.try_again(holder)
+        for holder in [candidate for name in file.holders if (candidate := self._scheduler.holders[name]).is_given_up]:
+            self._scheduler.try_again(holder)
         self._begin_again(file, file.input)
-        self._release(file)
+        self._assign_holder(file)
 
     def _begin_again(self, file: File, source: Input) -> None:
         """Cancels a file's requests, discards its partial data, and resets it to ``source``."""
         while file.connection is not None:
-            self._asking.close(file.connection)  # its other files are requested again
+            self._scheduler.close(file.connection)  # its other files are requested again
         self._discard(file)
-        file.take(source)
+        file.reset(source)
 
-    def _release(self, file: File) -> None:
+    def _assign_holder(self, file: File) -> None:
         """Queues a file at its best holder: fewest failures, then not slow. Reports it as lost if none is left."""
         file.leave_queue()
-        alive = [holder for name in file.holders if not (holder := self._asking.holders[name]).is_given_up]
+        alive = [holder for name in file.holders if not (holder := self._scheduler.holders[name]).is_given_up]
         if not alive:
             assert file.holder is not None
             return self._lose(file, LossReason.UNREACHABLE, file.holder)
-        now_ns = self._asking.now_ns
+        now_ns = self._scheduler.now_ns
         if file.damages:  # keep the list order, in which the holder of the corrupt copy is last
             file.holder = min(alive, key=lambda holder: holder.failures)
         else:
@@ -164,10 +164,10 @@ class Fetching:
         file.connection = None
         file.asked_to = file.written
         file.holder.waiting[file] = None
-        self._asking.stir(file.holder)
+        self._scheduler.mark_dirty(file.holder)
         return None
 
-    def _spoil(self, file: File, holder: Holder, reason: LossReason) -> None:
+    def _handle_bad_copy(self, file: File, holder: Holder, reason: LossReason) -> None:
         """Handles a missing or corrupt copy: retries the file if possible, and otherwise reports it as lost."""
         file.holders = [name for name in file.holders if name != holder.name]
         self._discard(file)
@@ -175,7 +175,7 @@ class Fetching:
             file.damages += 1
             file.holders.append(holder.name)  # it may have been corrupted in transit
         if file.damages < DAMAGES_MAX and file.holders:
-            self._release(file)
+            self._assign_holder(file)
         else:
             self._lose(file, reason, holder)
 
@@ -184,39 +184,39 @@ class Fetching:
         self._discard(file)
         file.state = FileState.LOST
         file.connection = None
-        self._asking.actions.append(ReportLost(file.input, reason, holder.name))
+        self._scheduler.actions.append(ReportLost(file.input, reason, holder.name))
 
     def _discard(self, file: File) -> None:
         if file.has_begun:
-            self._asking.actions.append(Discard(file.input))
+            self._scheduler.actions.append(Discard(file.input))
         file.has_begun = False
         file.written = 0
         file.size = file.input.size
 
     # ---- answers ---------------------------------------------------------------------------
 
-    def _leave_others(self, connection: Connection) -> None:
+    def _withdraw_from_hedge(self, connection: Connection) -> None:
         """Closes a connection whose holder lacks the first file of a hedged request, leaving it to the rivals."""
         file = connection.requests[0].files[0]
         file.holders = [name for name in file.holders if name != connection.holder.name]
-        self._asking.close(connection)
+        self._scheduler.close(connection)
 
     def _begin(self, connection: Connection, size: int) -> None:
         """Handles the start of a file's data. A size that differs from the expected one counts as corruption."""
         request = connection.requests[0]
         file = request.files[0]
         if file.size not in (None, size):
-            self._asking.close(connection)  # its bytes would be of no use
-            return self._spoil(file, connection.holder, LossReason.CORRUPT)
+            self._scheduler.close(connection)  # its bytes would be of no use
+            return self._handle_bad_copy(file, connection.holder, LossReason.CORRUPT)
         if not file.written:
             self._sizes.learn(size)
         file.has_begun = True
         file.size = size
         if size - file.written >= request.left:
-            self._cut(connection, request, file)
+            self._trim_request(connection, request, file)
         return None
 
-    def _cut(self, connection: Connection, request: Request, file: File) -> None:
+    def _trim_request(self, connection: Connection, request: Request, file: File) -> None:
         """Handles an answer whose byte limit is used up by this file.
 
         The request's later files are reassigned, and any remainder of this file is queued on the same connection.
@@ -224,11 +224,11 @@ class Fetching:
         later_files = list(request.files)[1:]
         request.files = type(request.files)([file])
         for later_file in later_files:
-            self._release(later_file)
+            self._assign_holder(later_file)
         file.asked_to = file.written + request.left
         if file.asked_to != file.size:
-            connection.rests.append(file)
-        self._asking.stir(connection.holder)
+            connection.partial_files.append(file)
+        self._scheduler.mark_dirty(connection.holder)
 
     def _count(self, connection: Connection, size: int) -> None:
         """Accounts for ``size`` written bytes, and completes the request if it reaches its limit mid-file."""
@@ -237,29 +237,29 @@ class Fetching:
         file.written = file.written + size
         request.left = request.left - size
         self._sizes.give(size)
-        connection.holder.thank()
+        connection.holder.record_success()
         if not request.left and file.written != file.size:
-            self._asking.end_request(connection)
+            self._scheduler.end_request(connection)
 
-    def _pass(self, connection: Connection) -> File:
+    def _pop_current_file(self, connection: Connection) -> File:
         """Removes and returns the connection's current file, and completes the request if it was the last."""
         request = connection.requests[0]
         file = request.files.popleft()
         file.connection = None
         if not request.files:
-            self._asking.end_request(connection)
+            self._scheduler.end_request(connection)
         return file
 
-    def _put_off(self, connection: Connection, after_ns: int) -> None:
+    def _handle_busy(self, connection: Connection, after_ns: int) -> None:
         """Reassigns a declined request's files and pauses the holder, or fails it if it has been busy too long."""
         holder = connection.holder
         for file in connection.requests[0].leave(connection):
-            self._release(file)
-        self._asking.end_request(connection)
+            self._assign_holder(file)
+        self._scheduler.end_request(connection)
         if holder.busy_since_ns is None:
-            holder.busy_since_ns = self._asking.now_ns
-        if self._asking.now_ns - holder.busy_since_ns < BUSY_NS:
+            holder.busy_since_ns = self._scheduler.now_ns
+        if self._scheduler.now_ns - holder.busy_since_ns < BUSY_NS:
             pause_min_ns, pause_max_ns = BUSY_PAUSES_NS
-            return self._asking.pause(holder, min(max(pause_min_ns, after_ns), pause_max_ns))
-        self._asking.close(connection)
-        return self._asking.fail(holder)
+            return self._scheduler.pause(holder, min(max(pause_min_ns, after_ns), pause_max_ns))
+        self._scheduler.close(connection)
+        return self._scheduler.fail(holder)

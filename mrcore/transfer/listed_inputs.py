@@ -12,7 +12,7 @@ from typing import NamedTuple
 from mrcore.errors import InputError
 from mrcore.storage.inputs.mapped import SAMPLED_BYTES, FileState, changed, open_input, prefix_checksum, state_of
 from mrcore.storage.inputs.remote_files import count_byte
-from mrcore.wire.fetch_messages import WHOLE, Kind, bytes_behind
+from mrcore.wire.fetch_messages import WHOLE, Kind, answer_body_size
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -78,7 +78,7 @@ def answer_input(out: Outgoing, end: ServerEnd, request: Request, files: Sequenc
         with open_input(file.path, file.state) as fd:
             if not file.is_intact(fd):
                 raise changed(file.path)
-            size = bytes_behind(file.state.size, fetch.offset, fetch.bytes_max)
+            size = answer_body_size(file.state.size, fetch.offset, fetch.bytes_max)
             if fetch.partition == WHOLE:
                 has_begun = True
                 out.put(end.answer(request, 0, Kind.FILE, file.state.size))

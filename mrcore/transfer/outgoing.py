@@ -50,13 +50,13 @@ class Outgoing:
         if self._is_plain and size >= DIRECT_BYTES:
             self.flush(more=True)
             while size:
-                sent = _more(os.sendfile(self._peer.fileno(), fd, offset, size))
+                sent = _require_progress(os.sendfile(self._peer.fileno(), fd, offset, size))
                 offset = offset + sent
                 size = size - sent
         while size:
             if self._used == len(self._view):
                 self.flush(more=True)
-            read = _more(os.preadv(fd, [self._view[self._used : self._used + size]], offset))
+            read = _require_progress(os.preadv(fd, [self._view[self._used : self._used + size]], offset))
             self._used = self._used + read
             offset = offset + read
             size = size - read
@@ -83,7 +83,7 @@ class Outgoing:
             self._is_corked = is_corked
 
 
-def _more(count: int) -> int:
+def _require_progress(count: int) -> int:
     if not count:
         raise InputError("a file was truncated while it was sent")
     return count

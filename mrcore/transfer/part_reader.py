@@ -14,7 +14,7 @@ import time
 from mrcore.errors import CorruptionError, InputError, MrcoreError, ProtocolError, shown
 from mrcore.storage.outputs.checked_parts import CheckedFile
 from mrcore.transfer.connection_pool import keep_connection, take_connection
-from mrcore.transfer.remote_reader import CUT, PATIENCE_S, DataConnection, PortReader
+from mrcore.transfer.remote_reader import CONNECTION_ERRORS, RETRY_TIMEOUT_S, DataConnection, PortReader
 from mrcore.wire.fetch_messages import WHOLE, Answer, Kind
 
 TYPE_CHECKING = False
@@ -27,7 +27,7 @@ PAUSE_S = 0.5
 """The pause after all holders have failed, before they are tried again."""
 
 
-class _LacksError(ProtocolError):
+class _BadCopyError(ProtocolError):
     """A holder's copy of the part is missing or corrupt."""
 
 
@@ -70,10 +70,10 @@ class PartReader:
             try:
                 while received < answer.behind:
                     received += connection.receive_some(view[received : answer.behind])
-            except CUT:
+            except CONNECTION_ERRORS:
                 if not received:
                     raise
-                self._hang_up()
+                self._disconnect()
             return received
 
         return self._try(lambda stored: stored.read_into(view, offset), ask)
@@ -99,7 +99,7 @@ class PartReader:
             self._stored.close()
             self._stored = None
 
-    def _hang_up(self) -> None:
+    def _disconnect(self) -> None:
         if self._connection is not None:
             self._connection.close()
             self._connection = None
@@ -118,9 +118,9 @@ class PartReader:
     def _ask_all(self, ask: Callable[[DataConnection], int]) -> int:
         """Calls ``ask`` on each holder in turn, and returns the first result.
 
-        Raises InputError if all copies are missing or corrupt, or if no holder responds within ``PATIENCE_S``.
+        Raises InputError if all copies are missing or corrupt, or if no holder responds within ``RETRY_TIMEOUT_S``.
         """
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + RETRY_TIMEOUT_S
         bad_copies = dict[str, None]()
         failures = 0
         while True:
@@ -131,9 +131,9 @@ class PartReader:
                 if self._connection is None:
                     self._connection = DataConnection(address, self.file.list, self.file.key)
                 return ask(self._connection)
-            except CUT as error:
-                self._hang_up()
-                if isinstance(error, _LacksError):
+            except CONNECTION_ERRORS as error:
+                self._disconnect()
+                if isinstance(error, _BadCopyError):
                     bad_copies[address] = None
                 elif not is_new:
                     continue  # the server may have closed an idle connection, so reconnect
@@ -146,7 +146,7 @@ class PartReader:
                         "ls' still lists it, and start the workers that hold its parts"
                     ) from error
             except MrcoreError:
-                self._hang_up()
+                self._disconnect()
                 raise
             if tried_all:
                 time.sleep(PAUSE_S)
@@ -154,7 +154,7 @@ class PartReader:
 
 def _check(answer: Answer, expected: Kind) -> Answer:
     if answer.kind in (Kind.MISSING, Kind.DAMAGED):
-        raise _LacksError(f"the worker's copy is {answer.kind.name.lower()}")
+        raise _BadCopyError(f"the worker's copy is {answer.kind.name.lower()}")
     if answer.kind is not expected:
         raise ProtocolError(f"the worker answers with {answer.kind.name.lower()}, expected {expected.name.lower()}")
     return answer

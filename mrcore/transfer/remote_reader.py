@@ -27,10 +27,10 @@ if TYPE_CHECKING:
 DIAL_S = 5.0
 SILENCE_S = 20.0
 """The receive timeout. Counting the bytes of a split takes the server only a fraction of it."""
-PATIENCE_S = 30.0
+RETRY_TIMEOUT_S = 30.0
 """How long to retry a read. This covers a worker's restart, or a network outage as long as a lease."""
 _PAUSE_S = 0.5
-CUT = (OSError, ProtocolError, AuthenticationError)  # errors after which a new connection may succeed
+CONNECTION_ERRORS = (OSError, ProtocolError, AuthenticationError)  # errors after which a new connection may succeed
 
 
 class PortReader:
@@ -75,7 +75,7 @@ class PortReader:
         try:
             with contextlib.closing(_dial(self.file)) as connection:
                 _check(connection.ask(0, self.file.number, 0, 1), Kind.COUNT, self._path)
-        except CUT:
+        except CONNECTION_ERRORS:
             return
 
     def close(self) -> None:
@@ -85,8 +85,8 @@ class PortReader:
             self._connection = None
 
     def _try(self, ask: Callable[[DataConnection], int]) -> int:
-        """Returns the result of ``ask``, reconnecting and retrying for up to ``PATIENCE_S``."""
-        deadline = time.monotonic() + PATIENCE_S
+        """Returns the result of ``ask``, reconnecting and retrying for up to ``RETRY_TIMEOUT_S``."""
+        deadline = time.monotonic() + RETRY_TIMEOUT_S
         while True:
             with self._lock:
                 is_new = self._connection is None
@@ -94,7 +94,7 @@ class PortReader:
                     if self._connection is None:
                         self._connection = _dial(self.file)
                     return ask(self._connection)
-                except CUT as error:
+                except CONNECTION_ERRORS as error:
                     self.close()
                     if is_new and time.monotonic() >= deadline:
                         raise InputError(
@@ -126,13 +126,13 @@ def _dial(file: RemoteFile) -> DataConnection:
     for address in file.addresses:
         try:
             return DataConnection(address, file.list, file.key)
-        except CUT as error:
+        except CONNECTION_ERRORS as error:
             last_error = error
     raise last_error
 
 
 class DataConnection:
-    """A blocking connection to a data port. Its methods raise the errors in :data:`CUT`."""
+    """A blocking connection to a data port. Its methods raise the errors in :data:`CONNECTION_ERRORS`."""
 
     def __init__(self, address: str, job: str, key: bytes) -> None:
         host, _, port = address.removeprefix(PLAIN).rpartition(":")
@@ -140,7 +140,7 @@ class DataConnection:
         try:
             self._peer.settimeout(SILENCE_S)
             self._peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            binding = UNBOUND if address.startswith(PLAIN) else self._agree(host.strip("[]"))
+            binding = UNBOUND if address.startswith(PLAIN) else self._start_tls(host.strip("[]"))
             self._end = ReaderEnd(job, key, os.urandom(NONCE_BYTES), binding)
             self._peer.sendall(self._end.greeting)
             self._end.greet(self._receive(GREETING_BYTES))
@@ -148,7 +148,7 @@ class DataConnection:
             self._peer.close()
             raise
 
-    def _agree(self, host: str) -> bytes:
+    def _start_tls(self, host: str) -> bytes:
         """Performs the TLS handshake, and returns the hash of the server's certificate."""
         peer = dialler_context().wrap_socket(self._peer, server_hostname=host)
         self._peer = peer
@@ -167,7 +167,7 @@ class DataConnection:
         """Returns the header of the next answer."""
         return self._end.answer(self._receive(ANSWER_BYTES))
 
-    def wait_longer(self, silence_s: float) -> None:
+    def set_timeout(self, silence_s: float) -> None:
         """Sets the socket's timeout in seconds."""
         self._peer.settimeout(silence_s)
 

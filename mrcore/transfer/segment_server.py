@@ -40,8 +40,8 @@ from mrcore.wire.fetch_messages import (
     Prove,
     Request,
     ServerEnd,
-    Told,
-    bytes_behind,
+    MemberMessage,
+    answer_body_size,
 )
 from mrcore.wire.greetings import UNBOUND
 
@@ -59,12 +59,12 @@ CONNECTIONS_MAX = 1024  # further ones are closed at once
 UNAUTHENTICATED_MAX = 256  # connections that have not yet sent an authenticated request
 REQUEST_S = 10  # timeout for a complete request, from the last answer or the start of the connection
 MEMBER_S = 60  # idle timeout of a membership connection
-TAKE_S = 10  # timeout for a reader that accepts no data
+SEND_TIMEOUT_S = 10  # timeout for a reader that accepts no data
 BUSY_MS = 200
 RECEIVE_BYTES = 64 << 10
 
 
-class Held(NamedTuple):
+class ServedSource(NamedTuple):
     """A key and the data that it unlocks: a job's outputs in ``folder``, or a custom ``answer`` function."""
 
     key: bytes
@@ -89,9 +89,9 @@ class SegmentServer:
         self._tls = tls
         self._binding = binding
         self.counts = TransferCounts()
-        self._jobs: dict[str, Held] = {}
+        self._jobs: dict[str, ServedSource] = {}
         self._members: dict[str, bytes] = {}  # membership keys by name
-        self._hear: Callable[[bytes], None] = lambda body: None
+        self._on_member_message: Callable[[bytes], None] = lambda body: None
         self._buffers: list[bytearray | None] = [None] * STREAMS_MAX  # one per concurrent request, allocated lazily
         self._lock = threading.Lock()
         self._proofs = Proofs()
@@ -104,7 +104,7 @@ class SegmentServer:
     def serve(self, job: str, key: bytes, folder: bytes) -> None:
         """Serves a job's outputs in a directory to holders of ``key``, which is ``KEY_BYTES`` unguessable bytes."""
         assert len(key) == KEY_BYTES
-        self._jobs[job] = Held(key, folder)
+        self._jobs[job] = ServedSource(key, folder)
 
     def serve_inputs(self, name: str, key: bytes, inputs: Sequence[ListedFile]) -> None:
         """Serves a list of input files to holders of ``key``."""
@@ -112,11 +112,11 @@ class SegmentServer:
 
     def serve_by(self, name: str, key: bytes, answer: Answerer) -> None:
         """Routes authenticated requests for ``name`` to ``answer``, which runs on the connection's thread."""
-        self._jobs[name] = Held(key, b"", answer)
+        self._jobs[name] = ServedSource(key, b"", answer)
 
-    def hear_members(self, keys: Mapping[str, bytes], hear: Callable[[bytes], None]) -> None:
+    def accept_members(self, keys: Mapping[str, bytes], hear: Callable[[bytes], None]) -> None:
         """Passes membership messages under any of ``keys`` to ``hear``, which runs on any thread and must not block."""
-        self._hear = hear
+        self._on_member_message = hear
         self._members = dict(keys)
 
     def forget(self, job: str) -> None:
@@ -159,7 +159,7 @@ class SegmentServer:
                 peer = self._tls.wrap_socket(peer, server_side=True, do_handshake_on_connect=False)
             except OSError:  # the peer has already disconnected
                 return peer.close()
-        thread = threading.Thread(target=self._look_after, args=(peer,), name="data-port-reader", daemon=True)
+        thread = threading.Thread(target=self._run_connection, args=(peer,), name="data-port-reader", daemon=True)
         with self._lock:
             has_capacity = len(self._peers) < CONNECTIONS_MAX
             if has_capacity:
@@ -177,11 +177,11 @@ class SegmentServer:
         except RuntimeError:  # the system cannot create another thread
             return self._end(peer)
 
-    def _look_after(self, peer: socket.socket) -> None:
+    def _run_connection(self, peer: socket.socket) -> None:
         try:
             # Disconnect a reader that violates the protocol, stalls or is gone. Retrying is up to the reader.
             with contextlib.suppress(OSError, MrcoreError):
-                self._converse(peer)
+                self._serve_requests(peer)
         finally:
             self._end(peer)
 
@@ -191,11 +191,13 @@ class SegmentServer:
             del self._peers[peer]
             peer.close()
 
-    def _converse(self, peer: socket.socket) -> None:
+    def _serve_requests(self, peer: socket.socket) -> None:
         """Performs the TLS handshake and greeting, then serves requests until the peer disconnects or times out."""
         protocol = ServerEnd(os.urandom(NONCE_BYTES), self._key_of, self._binding)
         peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        peer.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, struct.pack("ll", *divmod(int(TAKE_S * 1e6), 10**6)))
+        peer.setsockopt(
+            socket.SOL_SOCKET, socket.SO_SNDTIMEO, struct.pack("ll", *divmod(int(SEND_TIMEOUT_S * 1e6), 10**6))
+        )
         peer.settimeout(REQUEST_S)
         deadline = time.monotonic() + REQUEST_S
         if self._tls is not None:
@@ -208,24 +210,24 @@ class SegmentServer:
                         with self._lock:
                             self._unauthenticated.pop(peer, None)
                     # Without TLS, use a blocking socket, so that one sendfile call sends a whole range.
-                    peer.settimeout(None if self._tls is None else TAKE_S)
-                    if isinstance(request, Told):
-                        self._listen(peer, protocol, request)
+                    peer.settimeout(None if self._tls is None else SEND_TIMEOUT_S)
+                    if isinstance(request, MemberMessage):
+                        self._handle_member_message(peer, protocol, request)
                     else:
                         self._answer(peer, protocol, request, file)
-                    deadline = time.monotonic() + (MEMBER_S if isinstance(request, Told) else REQUEST_S)
+                    deadline = time.monotonic() + (MEMBER_S if isinstance(request, MemberMessage) else REQUEST_S)
 
     def _key_of(self, job: str) -> bytes | None:
         source = self._jobs.get(job)
         return self._members.get(job) if source is None else source.key
 
-    def _listen(self, peer: socket.socket, protocol: ServerEnd, message: Told) -> None:
+    def _handle_member_message(self, peer: socket.socket, protocol: ServerEnd, message: MemberMessage) -> None:
         """Delivers a membership message, or acknowledges the empty message that opens a connection."""
         if message.key not in self._members.values():
             raise AuthenticationError("a peer with read-only access sent a membership message")
         if message.body:
             process_clock().receive(message.stamp)
-            self._hear(message.body)
+            self._on_member_message(message.body)
         else:
             peer.sendall(protocol.answer(message, 0, Kind.HEARD))
 
@@ -257,7 +259,7 @@ def _send_files(out: Outgoing, protocol: ServerEnd, request: Request, folder: by
         if isinstance(content, Kind):
             out.put(protocol.answer(request, index, content))
         else:
-            size = bytes_behind(content.size, offset, remaining)
+            size = answer_body_size(content.size, offset, remaining)
             has_proof = isinstance(request.fetch, Prove) and request.fetch.partition != WHOLE
             proof = file.prove(request.fetch.partition) if has_proof else b""
             out.put(protocol.answer(request, index, Kind.FILE, content.size) + proof)

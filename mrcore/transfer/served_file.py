@@ -92,18 +92,18 @@ class ServedFile:
     def __init__(self, proofs: Proofs) -> None:
         self._proofs = proofs
         self._stack = contextlib.ExitStack()
-        self._what: tuple[bytes, str, int, Keys | None] | None = None
+        self._open_key: tuple[bytes, str, int, Keys | None] | None = None
         self._content: Content | None = None
         self._path = b""
 
     def close(self) -> None:
         """Closes the file, if one is open."""
-        self._what = None
+        self._open_key = None
         self._stack.close()
 
     def open(self, folder: bytes, name: str, partition: int, keys: Keys | None = None) -> Content | Kind:
         """Opens a file or slice and returns its content, valid until the next call; or returns MISSING or DAMAGED."""
-        if self._content is not None and self._what == (folder, name, partition, keys):
+        if self._content is not None and self._open_key == (folder, name, partition, keys):
             return self._content
         self.close()
         if not is_output(name):
@@ -117,7 +117,7 @@ class ServedFile:
             return Kind.MISSING  # also if unreadable or another user's: the task that wrote it must run again
         except CorruptionError:
             return Kind.DAMAGED
-        self._what = (folder, name, partition, keys)
+        self._open_key = (folder, name, partition, keys)
         self._path = path
         return self._content
 

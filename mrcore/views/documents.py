@@ -185,7 +185,7 @@ def read_document(path: bytes, kind: type[T]) -> T | None:
     return Watched(path, kind).read()
 
 
-def let_readers_look() -> None:
+def wait_for_reader_caches() -> None:
     """Sleeps until the readers' cached metadata has expired, so that later queries see the caller's change."""
     time.sleep(FRESH_S)
 

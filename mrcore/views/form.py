@@ -52,7 +52,7 @@ class Form(msgspec.Struct, frozen=True, omit_defaults=True):
             raise ValueError("invalid columns")
         if not {*self.key} <= types.keys() or not 0 <= self.least < 1 << 63:
             raise ValueError("invalid keys")
-        if self.kind == "groups" and not (self._has_states() and all(map(self._is_result, self.results))):
+        if self.kind == "groups" and not (self._has_valid_states() and all(map(self._is_valid_result, self.results))):
             raise ValueError("invalid aggregates")
 
     @property
@@ -60,16 +60,16 @@ class Form(msgspec.Struct, frozen=True, omit_defaults=True):
         """Whether each part holds a partial aggregate of a key, rather than its complete value."""
         return self.kind in ("counts", "groups")
 
-    def _has_states(self) -> bool:
+    def _has_valid_states(self) -> bool:
         """Returns whether there is one result per column, and the states are valid and start with the row count."""
         return (
             len(self.results) == len(self.columns) > 0
             and 0 < len(self.states) <= 8 * COLUMNS_MAX
             and self.states[0][0] == "rows"
-            and all(_is_state(*state) for state in self.states[1:])
+            and all(_is_valid_state(*state) for state in self.states[1:])
         )
 
-    def _is_result(self, result: tuple[str, int, int, tuple[int, ...]]) -> bool:
+    def _is_valid_result(self, result: tuple[str, int, int, tuple[int, ...]]) -> bool:
         """Returns whether a result refers to an existing key column, or to states of the kinds that it needs."""
         kind, source, nulls, extra_states = result
         if kind == "key":
@@ -83,7 +83,7 @@ class Form(msgspec.Struct, frozen=True, omit_defaults=True):
         )
 
 
-def _is_state(kind: str, value_type: str, limit: int) -> bool:
+def _is_valid_state(kind: str, value_type: str, limit: int) -> bool:
     """Returns whether views support an aggregate state of this kind, value type and number of values."""
     if value_type not in TYPES or not (1 <= limit <= TOP_MAX if kind == "top" else limit == 0):
         return False

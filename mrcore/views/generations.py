@@ -6,7 +6,7 @@ therefore has few files, and a key is rewritten only a few times (O'Neil et al.,
 Informatica 33, 1996).
 
 Only the stream writes here, except that a batch job records in ``STREAM`` which view the files belong to. Both change
-that file only under a lock (:func:`mrcore.storage.filesystem.folder_lock.taking_turn`).
+that file only under a lock (:func:`mrcore.storage.filesystem.folder_lock.directory_mutex`).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from mrcore.errors import CorruptionError, InputError, shown
 from mrcore.storage.filesystem.files import sync_file, writing
-from mrcore.storage.filesystem.folder_lock import taking_turn
+from mrcore.storage.filesystem.folder_lock import directory_mutex
 from mrcore.storage.outputs.key_file import KeyFile, write_key_file
 from mrcore.views.documents import (
     CURRENT,
@@ -50,7 +50,7 @@ CUTS_MAX = 16
 """The maximum number of cuts that a batch job can choose from. Each adds files for readers to search."""
 UNCLAIMED_US = 24 * 3600 * 1_000_000
 """If no batch job starts to write a view within this time after a cut, the cut is assumed to have another purpose."""
-_ANEW = "start a stream with a new state"
+_START_OVER_REMEDY = "start a stream with a new state"
 
 
 class Generations:
@@ -61,7 +61,7 @@ class Generations:
         begun: the files as of the checkpoint from which the stream starts.
 
     Attributes:
-        live: the current files, which :meth:`show` publishes to readers.
+        live: the current files, which :meth:`publish` publishes to readers.
 
     Raises:
         CorruptionError: a file is corrupt or missing.
@@ -83,7 +83,7 @@ class Generations:
         notes = self._notes.read()
         if notes is None or notes.id != self.live.stream:
             raise CorruptionError(
-                f"the part of the view that its stream writes is missing: {shown(self.folder)}: {_ANEW}"
+                f"the part of the view that its stream writes is missing: {shown(self.folder)}: {_START_OVER_REMEDY}"
             )
         return notes
 
@@ -105,34 +105,34 @@ class Generations:
 
     def add(self, epoch: int, records: Iterable[Buffer]) -> None:
         """Writes the sorted records of the next non-empty epoch, unless no reader can need them."""
-        self._drop()
+        self._drop_obsolete_generations()
         if self.wants(epoch):  # dropping generations may have changed the answer
             self._merge([*self.live.parts, self._write(epoch, epoch, records)])
 
-    def move_on(self, epoch: int, watermark: int) -> None:
+    def advance(self, epoch: int, watermark: int) -> None:
         """Records that the files are complete up to ``epoch`` and ``watermark``."""
         self.live = replace(self.live, epoch=max(epoch, self.live.epoch), watermark=max(watermark, self.live.watermark))
 
     def cut(self, epoch: int, watermark: int) -> None:
         """Durably starts a new generation after ``epoch``, which must already be synced in the journal."""
-        self._drop()
-        with taking_turn(self.folder):
+        self._drop_obsolete_generations()
+        with directory_mutex(self.folder):
             notes = self.notes
             served = self._served()
             cuts = sorted({*notes.cuts, epoch})
             if len(cuts) > CUTS_MAX:
                 cuts.remove(next(cut for cut in cuts if cut != served))
             since = notes.since if notes.rank or served is not None else cuts[0]
-            self._note(replace(notes, since=since, cuts=tuple(cuts), cut_time=now_us(), watermark=watermark))
+            self._write_notes(replace(notes, since=since, cuts=tuple(cuts), cut_time=now_us(), watermark=watermark))
         self._merge(self.live.parts)
 
-    def show(self, pinned: Collection[str]) -> None:
+    def publish(self, pinned: Collection[str]) -> None:
         """Publishes the current file list to readers, and removes unreferenced key files.
 
         Args:
             pinned: the names of files to retain for the stream's checkpoints.
         """
-        self._drop()
+        self._drop_obsolete_generations()
         write_document(os.path.join(self.folder, LIVE), self.live, sync=False)
         referenced = {*pinned, *[part.name for part in self.live.parts]}
         with writing(self.folder):
@@ -154,23 +154,25 @@ class Generations:
             return None
         return 0 if current.cut is None else current.cut.epoch
 
-    def _drop(self) -> None:
+    def _drop_obsolete_generations(self) -> None:
         """Drops the generations that a batch part has replaced, or that no batch job has claimed in time."""
         notes = self.notes
         served = self._served()
         if served is not None and served > notes.since:
-            with taking_turn(self.folder):
+            with directory_mutex(self.folder):
                 # Sync CURRENT first, or a power failure could bring back a version that needs the dropped files.
                 with writing(self._current.path):
                     sync_file(os.path.dirname(self._current.path))
                 notes = self.notes
-                self._note(replace(notes, since=served, cuts=tuple([cut for cut in notes.cuts if cut >= served])))
+                self._write_notes(
+                    replace(notes, since=served, cuts=tuple([cut for cut in notes.cuts if cut >= served]))
+                )
         elif notes.cuts and not notes.view and now_us() - notes.cut_time > UNCLAIMED_US:
-            with taking_turn(self.folder):
+            with directory_mutex(self.folder):
                 if not self.notes.view:
-                    self._note(replace(notes, since=max(self.live.epoch, notes.cuts[-1]), cuts=()))
+                    self._write_notes(replace(notes, since=max(self.live.epoch, notes.cuts[-1]), cuts=()))
 
-    def _note(self, notes: StreamNotes) -> None:
+    def _write_notes(self, notes: StreamNotes) -> None:
         """Writes ``STREAM``, and updates the file list to match."""
         write_document(self._notes.path, notes)
         self._follow_notes()
@@ -192,19 +194,19 @@ class Generations:
                     break
                 group = groups.pop() + group
             groups.append(group)
-        self.live = replace(self.live, parts=tuple([self._one_of(group) for group in groups]))
+        self.live = replace(self.live, parts=tuple([self._merge_into_one(group) for group in groups]))
         self._follow_notes()
 
-    def _one_of(self, parts: list[Part]) -> Part:
+    def _merge_into_one(self, parts: list[Part]) -> Part:
         """Merges consecutive parts into one key file, and returns it."""
         if len(parts) == 1:
             return parts[0]
         form = self.notes.form
         try:
             paths = [os.path.join(self.folder, part.name.encode()) for part in reversed(parts)]
-            files = [KeyFile(path, is_sum=form.kind == "counts", remedy=_ANEW) for path in paths]
+            files = [KeyFile(path, is_sum=form.kind == "counts", remedy=_START_OVER_REMEDY) for path in paths]
         except FileNotFoundError as error:
-            raise CorruptionError(f"a view file is missing: {shown(error.filename)}: {_ANEW}") from error
+            raise CorruptionError(f"a view file is missing: {shown(error.filename)}: {_START_OVER_REMEDY}") from error
         return self._write(parts[0].first, parts[-1].last, merge(form, [file.scan() for file in files]))
 
     def _write(self, first: int, last: int, records: Iterable[Buffer]) -> Part:

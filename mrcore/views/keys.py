@@ -55,7 +55,7 @@ def keys_of(form: Form) -> Keys:
     return PairKeys() if form.kind == "pairs" else RowKeys(form)
 
 
-def behind(prefix: bytes) -> bytes | None:
+def prefix_upper_bound(prefix: bytes) -> bytes | None:
     """Returns the least key greater than all keys with this prefix, or None if there is none."""
     stripped = prefix.rstrip(b"\xff")
     return stripped[:-1] + bytes([stripped[-1] + 1]) if stripped else None
@@ -109,7 +109,7 @@ class PairKeys:
         self.types = (*types, *self.types[len(types) :])
 
     def whole(self, key: Any) -> bytes:
-        return _ended(self._typed(key), key)
+        return _encode_prefix(self._typed(key), key)
 
     bound = whole
 
@@ -129,11 +129,11 @@ class PairKeys:
         if None in values and isinstance(key, tuple) and values.count(None) > key.count(None):
             problem = "a view in a directory cannot have None inside an inner tuple of its keys"
             raise UsageError(f"{problem}: {key!r}: make the key one flat tuple")
-        return _ended(values, key)
+        return _encode_prefix(values, key)
 
     def prefix(self, key: Any) -> bytes:
         values = self._typed(key)
-        return _ended(values, key)[: -1 if values and type(values[-1]) is bytes else None]
+        return _encode_prefix(values, key)[: -1 if values and type(values[-1]) is bytes else None]
 
     def _typed(self, key: Any) -> list[Any]:
         """Returns a key's values with numbers converted to the view's types: ints and floats sort separately."""
@@ -171,7 +171,7 @@ class RowKeys:
 
     def bound(self, key: Any) -> bytes:
         values = self._values(key)
-        return _encoded(values, key) if len(values) == len(self._names) else _ended(values, key)
+        return _encoded(values, key) if len(values) == len(self._names) else _encode_prefix(values, key)
 
     def prefix(self, key: Any) -> bytes:
         values = self._values(key)
@@ -213,6 +213,6 @@ def _encoded(values: list[Any], key: Any) -> bytes:
         raise UsageError(f"invalid key: {key!r}: {error}") from error
 
 
-def _ended(values: list[Any], key: Any) -> bytes:
+def _encode_prefix(values: list[Any], key: Any) -> bytes:
     """Encodes key values so that the result is a prefix of the encoding of any longer key."""
     return _encoded([*values, None], key)[:-1]

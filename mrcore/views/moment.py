@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from mrcore.errors import UsageError
 from mrcore.kernels.shuffle.merge import decode
 from mrcore.kernels.streaming.key_index import decode_bytes
-from mrcore.views.keys import PairKeys, behind, keys_of
+from mrcore.views.keys import PairKeys, prefix_upper_bound, keys_of
 from mrcore.views.kinds import MISSING, kind_of, merge, ranking_column
 
 TYPE_CHECKING = False
@@ -91,7 +91,7 @@ class Moment:
         self._files = self.parts if version.batch is None else (*self.parts, version.batch)
         self._indexes = tuple([file.index for file in self._files])
         self._find = version.kind.find
-        self._whole = version.keys.whole
+        self._encode_key = version.keys.whole
         self._form = version.current.form
         self._tops: dict[str, Scored] = {}
         if isinstance(version.keys, PairKeys) and not version.keys.types:
@@ -109,18 +109,18 @@ class Moment:
         Raises:
             KeyError: the key is not in the view.
         """
-        value = self._find(self._indexes, self._whole(key))
+        value = self._find(self._indexes, self._encode_key(key))
         if value is MISSING:
             raise KeyError(key)
         return value
 
     def get(self, key: Any, default: Any = None) -> Any:
         """Returns the value of a key, or ``default`` if it has none."""
-        value = self._find(self._indexes, self._whole(key))
+        value = self._find(self._indexes, self._encode_key(key))
         return default if value is MISSING else value
 
     def __contains__(self, key: Any) -> bool:
-        return self._find(self._indexes, self._whole(key)) is not MISSING
+        return self._find(self._indexes, self._encode_key(key)) is not MISSING
 
     def scan(self, start: Any = None, stop: Any = None, limit: int = 1000) -> list[Any]:
         """Returns elements in key order, in the form of :meth:`mrcore.Dataset.collect`.
@@ -130,7 +130,7 @@ class Moment:
             stop: the exclusive upper bound. None scans to the end.
             limit: the maximum number of elements; :meth:`elements` has no limit.
         """
-        return list(itertools.islice(self.elements(start, stop), checked("limit", limit, SCAN_MAX)))
+        return list(itertools.islice(self.elements(start, stop), checked_row_count("limit", limit, SCAN_MAX)))
 
     def elements(self, start: Any = None, stop: Any = None) -> Iterator[Any]:
         """Yields the same elements as :meth:`scan`, without a limit."""
@@ -147,7 +147,9 @@ class Moment:
             limit: the maximum number of elements.
         """
         start = self.version.keys.prefix(beginning)
-        matches = itertools.islice(self.between(start, behind(start)), checked("limit", limit, SCAN_MAX))
+        matches = itertools.islice(
+            self.between(start, prefix_upper_bound(start)), checked_row_count("limit", limit, SCAN_MAX)
+        )
         return [element for _, element in matches]
 
     def top(self, count: int, by: str | None = None, *, prefix: Any = None) -> list[Any]:
@@ -162,7 +164,7 @@ class Moment:
             prefix: restricts the keys, as in :meth:`prefix`; None ranks all keys.
         """
         start = b"" if prefix is None else self.version.keys.prefix(prefix)
-        return self.top_between(checked("top", count, TOP_MAX), by, start, behind(start))
+        return self.top_between(checked_row_count("top", count, TOP_MAX), by, start, prefix_upper_bound(start))
 
     # ---- queries by encoded key ---------------------------------------------------------------------
 
@@ -203,7 +205,7 @@ class Moment:
         ranked = rankings[by]
         changed = [key for part in self.parts for records in part.scan() for key in self._keys_in(records)]
         keys = sorted({*changed, *[key for key, _ in ranked]})
-        best = _first(count, [(key, self._score(key, by)) for key in keys])
+        best = _largest(count, [(key, self._score(key, by)) for key in keys])
         if len(ranked) < RANKED:
             return best
         (key, value) = (best or ranked)[-1]
@@ -233,9 +235,9 @@ class Moment:
             scores = self.version.kind.scores(records, by, floor)
             best += scores if floor is None else [pair for pair in scores if pair[1] is not None and pair[1] > floor]
             if len(best) >= 2 * count:
-                best = _first(count, best)
+                best = _largest(count, best)
                 floor = best[-1][1] if len(best) == count else None
-        return _first(count, best)
+        return _largest(count, best)
 
     def _merged(self, files: Sequence[KeyFile], start: bytes, stop: bytes | None, block_bytes: int) -> Iterator[bytes]:
         """Returns blocks of the files' merged records with keys in ``[start, stop)``."""
@@ -244,7 +246,7 @@ class Moment:
         return map(bytes, merge(self._form, [file.scan(start, stop) for file in files], block_bytes))
 
 
-def checked(name: str, count: int, most: int) -> int:
+def checked_row_count(name: str, count: int, most: int) -> int:
     """Validates and returns the row count given for the argument ``name``.
 
     Raises:
@@ -255,7 +257,7 @@ def checked(name: str, count: int, most: int) -> int:
     return count
 
 
-def _first(count: int, scored: Iterable[tuple[bytes, Any]]) -> Scored:
+def _largest(count: int, scored: Iterable[tuple[bytes, Any]]) -> Scored:
     """Returns the ``count`` pairs with the largest values, skipping null and NaN. Ties keep their order."""
     comparable = [pair for pair in scored if pair[1] is not None and pair[1] == pair[1]]
     return sorted(comparable, key=operator.itemgetter(1), reverse=True)[:count]

@@ -14,9 +14,9 @@ from mrcore.errors import MrcoreError, UsageError, plain_text, shown
 from mrcore.kernels.values.value import counted
 from mrcore.storage.job_history.stream_records import is_stream_running
 from mrcore.views.documents import CURRENT, Current, read_document
-from mrcore.views.keys import behind
+from mrcore.views.keys import prefix_upper_bound
 from mrcore.views.kinds import MISSING
-from mrcore.views.moment import SCAN_MAX, TOP_MAX, checked
+from mrcore.views.moment import SCAN_MAX, TOP_MAX, checked_row_count
 from mrcore.views.values import as_json, value_of_text
 
 TYPE_CHECKING = False
@@ -155,8 +155,8 @@ def answer(moment: Moment, question: ViewQuestion) -> ViewRows:
     """
     if question.by is not None and question.top is None:
         raise UsageError(f"by={shown(question.by)} requires top: set top to a row count, or remove by")
-    start, is_complete_key = _beginning(moment, question)
-    stop = behind(start)
+    start, is_complete_key = _encoded_key_prefix(moment, question)
+    stop = prefix_upper_bound(start)
     # No encoded column starts with FF, but a longer string may continue with 00 FF.
     if question.key and question.prefix is None:
         stop = start + (b"\0" if is_complete_key else b"\xff")
@@ -164,12 +164,14 @@ def answer(moment: Moment, question: ViewQuestion) -> ViewRows:
     if question.top is not None:
         if question.after:
             raise UsageError("after cannot be used with top, which returns one page: use a larger top")
-        elements = moment.top_between(checked("top", question.top, TOP_MAX), question.by, start, stop)
+        elements = moment.top_between(checked_row_count("top", question.top, TOP_MAX), question.by, start, stop)
     elif is_complete_key and not question.after:
         elements = [element for element in [moment.element_of(start)] if element is not MISSING]
     else:
-        limit = checked("limit", question.limit, SCAN_MAX)
-        entries = list(itertools.islice(moment.between(max(start, _behind_cursor(question.after)), stop), limit + 1))
+        limit = checked_row_count("limit", question.limit, SCAN_MAX)
+        entries = list(
+            itertools.islice(moment.between(max(start, _first_key_after_cursor(question.after)), stop), limit + 1)
+        )
         elements = [element for _, element in entries[:limit]]
         next_cursor = f"k{entries[-2][0].hex()}" if len(entries) > limit else None
     rows = [
@@ -220,7 +222,7 @@ def _as_of(moment: Moment) -> ViewAsOf:
     return ViewAsOf(version, cut, epoch, "end" if watermark == datetime.datetime.max else as_json(watermark))
 
 
-def _beginning(moment: Moment, question: ViewQuestion) -> tuple[bytes, bool]:
+def _encoded_key_prefix(moment: Moment, question: ViewQuestion) -> tuple[bytes, bool]:
     """Returns the encoded prefix of all keys that a query selects, and whether that prefix is a complete key."""
     form = moment.version.current.form
     keys = moment.version.keys
@@ -269,7 +271,7 @@ def _types_in(key: Any) -> list[str]:
     return ["" if key is None else _TYPES.get(type(key)) or (counted(key) or ("binary",))[0]]
 
 
-def _behind_cursor(after: str) -> bytes:
+def _first_key_after_cursor(after: str) -> bytes:
     """Returns the smallest encoded key after a pagination cursor, or ``b""`` if the cursor is empty."""
     try:
         if after and not after.startswith("k"):

@@ -24,11 +24,11 @@ if TYPE_CHECKING:
     from mrcore.views.documents import Part
     from mrcore.views.moment import AsOf
 
-LOOKS_MAX = 1000
+REFRESH_ATTEMPTS_MAX = 1000
 """How many times a reader tries to open a view whose files writers keep replacing."""
 
 
-class _Gone(Exception):
+class _MissingPart(Exception):
     """Data that a manifest refers to is missing. The user sees the message unless a newer manifest exists."""
 
 
@@ -76,7 +76,7 @@ class ServedView:
         self._open: dict[bytes, KeyFile] = {}  # the files of the latest snapshot, by path
         self._lock = threading.Lock()
         self._moment: Moment | None = None
-        self._fresh = self._look()  # the cached snapshot and its expiry time
+        self._fresh = self._poll()  # the cached snapshot and its expiry time
 
     def now(self) -> Moment:
         """Returns a snapshot of the view, which has the same methods, to run several queries against one epoch."""
@@ -84,7 +84,7 @@ class ServedView:
         if monotonic() < until_s:
             return moment
         with self._lock:
-            self._fresh = self._look()
+            self._fresh = self._poll()
             return self._fresh[0]
 
     @property
@@ -141,10 +141,10 @@ class ServedView:
     def __repr__(self) -> str:
         return f"<view in {shown(self.folder)}>"
 
-    def _look(self) -> tuple[Moment, float]:
+    def _poll(self) -> tuple[Moment, float]:
         """Rereads the manifests. Returns the current snapshot, and the monotonic time until which it may be cached."""
         failed_manifests = None
-        for _ in range(LOOKS_MAX):
+        for _ in range(REFRESH_ATTEMPTS_MAX):
             until_s = monotonic() + FRESH_S
             current = self._current.read()
             if current is None:
@@ -157,16 +157,16 @@ class ServedView:
             moment = self._moment
             try:
                 if moment is None or moment.version.current is not current or moment.live is not live:
-                    moment = self._moment_of(current, live)
+                    moment = self._open_snapshot(current, live)
                     self._moment = moment
                 return moment, until_s
-            except _Gone as error:
+            except _MissingPart as error:
                 if failed_manifests == (current, live):
                     raise CorruptionError(str(error)) from None
                 failed_manifests = current, live
         raise InputError(f"the view changes faster than it can be opened: {shown(self.folder)}: try again")
 
-    def _moment_of(self, current: Current, live: Live | None) -> Moment:
+    def _open_snapshot(self, current: Current, live: Live | None) -> Moment:
         """Returns a snapshot of the key files that the manifests list, reusing files that are already open."""
         open_files: dict[bytes, KeyFile] = {}
 
@@ -175,7 +175,7 @@ class ServedView:
             try:
                 file = self._open.get(path) or KeyFile(path, is_sum=current.form.kind == "counts", remedy=remedy)
             except FileNotFoundError:
-                raise _Gone(f"a view file is missing: {shown(path)}: {remedy}") from None
+                raise _MissingPart(f"a view file is missing: {shown(path)}: {remedy}") from None
             if (file.records, file.size) != (part.records, part.size):
                 raise CorruptionError(f"file does not match the view's manifest: {shown(path)}: {remedy}")
             # Cache the file now, so that a retry does not have to reopen it.
@@ -185,7 +185,7 @@ class ServedView:
 
         batch = None if current.batch is None else open_part(self.folder, current.batch, REBUILD)
         folder = os.path.dirname(self._live.path)
-        parts = [open_part(folder, part, RESTART) for part in self._behind_cut(current, live)]
+        parts = [open_part(folder, part, RESTART) for part in self._parts_after_cut(current, live)]
         self._open = open_files
         last_version = self._moment and self._moment.version
         return Moment(
@@ -194,14 +194,14 @@ class ServedView:
             parts[::-1],
         )
 
-    def _behind_cut(self, current: Current, live: Live | None) -> list[Part]:
+    def _parts_after_cut(self, current: Current, live: Live | None) -> list[Part]:
         """Returns the live files that hold exactly the epochs that the batch part does not cover."""
         if current.stream is None:
             return []
         cut = 0 if current.cut is None else current.cut.epoch
         covers_cut = live is not None and live.stream == current.stream.id and live.since <= cut <= live.epoch
         if live is None or not covers_cut or any(part.first <= cut < part.last for part in live.parts):
-            raise _Gone(
+            raise _MissingPart(
                 f"the part of the view that its stream writes is missing: {shown(os.path.dirname(self._live.path))}: "
                 "restore the stream's state, or write the view again for a new stream, with overwrite=True"
             )

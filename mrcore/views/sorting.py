@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from mrcore.views.form import Form
 
-HELD_BYTES = 16 << 20
+SORT_BUFFER_BYTES = 16 << 20
 """The approximate amount of memory that buffered rows may use before they are spilled."""
 # The estimated memory overhead of one buffered pair.
 PAIR_BYTES = 150
@@ -42,7 +42,7 @@ class Sorter:
         self._form = form
         self._path = os.path.join(folder, b"sorted")
         self._is_sum = form.kind == "counts"
-        self._held: dict[bytes, Any] = {}
+        self._buffered: dict[bytes, Any] = {}
         self._runs: list[KeyFile] = []  # the newest first
         self.taken = 0
         self._size = 0
@@ -50,17 +50,17 @@ class Sorter:
     def add(self, pairs: Iterable[tuple[bytes, Any]]) -> None:
         """Buffers key-value pairs, and spills a sorted run whenever the buffer is full."""
         for key, value in pairs:
-            self._held[key] = value
+            self._buffered[key] = value
             self.taken += 1
             self._size += PAIR_BYTES + len(key) + (0 if self._is_sum else len(value))
-            if self._size > HELD_BYTES:
+            if self._size > SORT_BUFFER_BYTES:
                 self._spill()
 
     def records(self) -> Iterator[Buffer]:
         """Yields all records in key order, as blocks of encoded bytes, and empties the sorter."""
-        pairs = sorted(self._held.items())
+        pairs = sorted(self._buffered.items())
         runs = self._runs
-        self._held = {}
+        self._buffered = {}
         self._runs = []
         self._size = 0
         block = b"".join([encode_record(*pair) for pair in pairs]) if self._is_sum else encode_bytes(pairs)

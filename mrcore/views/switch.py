@@ -10,7 +10,7 @@ readers see either the old pair or the new pair, and each contains every row exa
 that no manifest lists, and the next writer removes them.
 
 Locks are taken in this order: the ``lock`` file in the view's directory, for a whole batch job; the short-lived update
-lock (``taking_turn``) of a live part; the update lock of the view's directory. If a live part is inside the view's
+lock (``directory_mutex``) of a live part; the update lock of the view's directory. If a live part is inside the view's
 directory, its stream holds the live part's ``lock`` file, so that no other process removes it.
 """
 
@@ -26,7 +26,7 @@ from msgspec.structs import replace
 
 from mrcore.errors import OutputExistsError, UsageError, shown
 from mrcore.storage.filesystem.files import is_file_locked, publish, sync_file, writing
-from mrcore.storage.filesystem.folder_lock import lock_folder, taking_turn
+from mrcore.storage.filesystem.folder_lock import lock_folder, directory_mutex
 from mrcore.storage.filesystem.removal import remove_tree
 from mrcore.storage.outputs.key_file import write_key_file
 from mrcore.storage.outputs.output_guard import check_output, claim_output
@@ -37,7 +37,7 @@ from mrcore.views.documents import (
     Link,
     Part,
     StreamNotes,
-    let_readers_look,
+    wait_for_reader_caches,
     now_us,
     read_document,
     write_document,
@@ -104,17 +104,17 @@ class NewVersion:
             cleanup.callback(os.close, lock)
             claim_output(self._folder)
             cleanup.callback(remove_tree, self.work, ignore_errors=True)
-            with self._turns():
+            with self._acquire_update_locks():
                 self._check()
                 self._claim()
             remove_tree(self.work, ignore_errors=True)
             with writing(self.work):
                 os.mkdir(self.work)
-            self._opened = cleanup.pop_all()
+            self._cleanup = cleanup.pop_all()
         return self
 
     def __exit__(self, *error: object) -> None:
-        self._opened.close()
+        self._cleanup.close()
 
     def write(self, form: Form, records: Iterable[Buffer]) -> int:
         """Writes the batch part from its sorted records, and returns the number of records."""
@@ -128,7 +128,7 @@ class NewVersion:
 
         Every query that starts after this call sees the new version.
         """
-        with self._turns():
+        with self._acquire_update_locks():
             previous = self._check()
             stream = self._stream
             number, rank = (1, 0) if previous is None else (previous.number + 1, previous.rank)
@@ -143,12 +143,12 @@ class NewVersion:
             _make_current(self._folder, current)
         return current
 
-    def _turns(self) -> contextlib.ExitStack:
+    def _acquire_update_locks(self) -> contextlib.ExitStack:
         """Locks the live part, if any, and then the view's directory. Returns a context that releases both locks."""
         with contextlib.ExitStack() as locks:
             if self._stream is not None:
-                locks.enter_context(taking_turn(self._stream.folder))
-            locks.enter_context(taking_turn(self._folder))
+                locks.enter_context(directory_mutex(self._stream.folder))
+            locks.enter_context(directory_mutex(self._folder))
             return locks.pop_all()
 
     def _check(self) -> Current | None:
@@ -244,7 +244,7 @@ def place_for(view: bytes, stream: str) -> tuple[bytes, int]:
 def take_over(folder: bytes, notes: StreamNotes) -> None:
     """Publishes a version with only a stream's live part, unless the view already has this or a later stream."""
     view = os.fsencode(notes.view)
-    with taking_turn(view):
+    with directory_mutex(view):
         previous = read_current(view)
         if previous is None or previous.rank < notes.rank:
             number = 1 + (previous.number if previous else 0)
@@ -272,7 +272,7 @@ def _make_current(view: bytes, current: Current) -> None:
     """Writes ``CURRENT``, removes obsolete files, and waits until the readers' caches have expired."""
     write_document(os.path.join(view, CURRENT), current)
     sweep(view, current)
-    let_readers_look()
+    wait_for_reader_caches()
 
 
 def _link_to(folder: bytes, notes: StreamNotes) -> Link:

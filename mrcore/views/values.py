@@ -19,11 +19,11 @@ from mrcore.errors import CorruptionError, SerializationError, UsageError, shown
 from mrcore.kernels.values.value import read_value
 
 _TUPLE, _SET, _FROZEN, _DICT, _INT, _DECIMAL, _DATE, _TIME, _OTHER = range(9)
-_AS_THEY_ARE = frozenset({str, bytes, float, bool, type(None)})
+_MSGPACK_SCALARS = frozenset({str, bytes, float, bool, type(None)})
 _COLLECTIONS: dict[type, int] = {tuple: _TUPLE, set: _SET, frozenset: _FROZEN}
 _AS_TEXT: dict[type, int] = {decimal.Decimal: _DECIMAL, datetime.date: _DATE, datetime.datetime: _TIME}
-_GATHERERS: dict[int, Any] = {_TUPLE: tuple, _SET: set, _FROZEN: frozenset, _DICT: dict}
-_MAKERS: dict[int, Any] = {
+_COLLECTION_BY_CODE: dict[int, Any] = {_TUPLE: tuple, _SET: set, _FROZEN: frozenset, _DICT: dict}
+_PARSER_BY_CODE: dict[int, Any] = {
     _INT: lambda text: int(text, 16),
     _DECIMAL: decimal.Decimal,
     _DATE: datetime.date.fromisoformat,
@@ -42,12 +42,12 @@ def pack(value: Any) -> bytes:
 def _packable(value: Any) -> Any:
     """Returns a value with every type that MessagePack cannot round-trip replaced by an extension."""
     kind = type(value)
-    if kind in _AS_THEY_ARE:
+    if kind in _MSGPACK_SCALARS:
         return value
     if kind is int:
         return value if -(1 << 63) <= value < 1 << 63 else Ext(_INT, b"%x" % value)
     if kind is list:
-        return [item if type(item) in _AS_THEY_ARE else _packable(item) for item in value]
+        return [item if type(item) in _MSGPACK_SCALARS else _packable(item) for item in value]
     if kind is dict:
         return Ext(_DICT, pack([list(pair) for pair in value.items()]))
     if kind in _AS_TEXT:
@@ -72,15 +72,15 @@ def unpack(data: bytes) -> Any:
 
 def _extension(code: int, data: memoryview) -> Any:
     """Decodes a MessagePack extension value written by :func:`pack`."""
-    if code in _GATHERERS:
-        return _GATHERERS[code](msgspec.msgpack.decode(data, ext_hook=_extension))
+    if code in _COLLECTION_BY_CODE:
+        return _COLLECTION_BY_CODE[code](msgspec.msgpack.decode(data, ext_hook=_extension))
     text = bytes(data).decode()
     if code == _OTHER:
         raise SerializationError(
             f"a view cannot store type {shown(text)}, because its readers run no user code: use numbers, strings, "
             "tuples, lists or dicts"
         )
-    return _MAKERS[code](text)
+    return _PARSER_BY_CODE[code](text)
 
 
 def value_of_text(kind: str, text: bytes) -> Any:

@@ -17,7 +17,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-KEPT = 1024
+CACHED_STARTS_MAX = 1024
 BLOCK = 366  # the number of panes added to a DayTable at a time
 BLOCKS_MAX = 512  # per DayTable: 3 MB, or five centuries of days
 _NEAR = 2 * DAY // 3  # zone offsets are within 16 hours of UTC, and change at most once a day
@@ -48,23 +48,23 @@ class CalendarDays:
 
     def pane_of(self, time: int) -> int:
         """Returns the start of the pane that contains ``time``."""
-        return self._around(time).start
+        return self._pane_containing(time).start
 
     def first_end(self, pane: int) -> int:
         """Returns the end of the pane's only window."""
-        return self._around(pane).end
+        return self._pane_containing(pane).end
 
     def last_end(self, pane: int) -> int:
         """Returns the end of the pane's only window."""
-        return self._around(pane).end
+        return self._pane_containing(pane).end
 
     def end_after(self, time: int) -> int:
         """Returns the first window end after ``time``."""
-        return self._around(time).end
+        return self._pane_containing(time).end
 
     def window(self, end: int) -> Window:
         """Returns the window with this end."""
-        return self._around(end - 1)
+        return self._pane_containing(end - 1)
 
     def number_of(self, time: int) -> int:
         """Returns the number of the pane that contains ``time``. Panes are numbered consecutively."""
@@ -78,7 +78,7 @@ class CalendarDays:
 
         If the zone skips a day, that pane is empty and is omitted.
         """
-        starts = [self._first_moment(self._shown(number)) for number in range(first, first + count + 1)]
+        starts = [self._first_moment(self._local_start(number)) for number in range(first, first + count + 1)]
         return array("q", [time for start, end in pairwise(starts) if start < end for time in (start, end)])
 
     @property
@@ -86,11 +86,11 @@ class CalendarDays:
         """The number of panes added to a table at a time: a multiple of the stride, with bounds that fit int64."""
         return max(1, min(BLOCK, DURATION_MAX // self._size) // self.stride) * self.stride
 
-    def _shown(self, number: int) -> int:
+    def _local_start(self, number: int) -> int:
         """Returns the local time at which pane ``number`` begins."""
         return number * self._size + self._offset
 
-    def _around(self, time: int) -> Window:
+    def _pane_containing(self, time: int) -> Window:
         """Returns the pane that contains ``time``. The last result is cached, because most times share it."""
         if not self._last.start <= time < self._last.end:
             number = self.number_of(time)
@@ -100,9 +100,9 @@ class CalendarDays:
     def _start(self, number: int) -> int:
         """Returns the UTC start of pane ``number``, using the cache."""
         if number not in self._starts:
-            if len(self._starts) >= KEPT:
+            if len(self._starts) >= CACHED_STARTS_MAX:
                 self._starts.clear()
-            self._starts[number] = self._first_moment(self._shown(number))
+            self._starts[number] = self._first_moment(self._local_start(number))
         return self._starts[number]
 
     def _first_moment(self, local_time: int) -> int:
@@ -156,7 +156,7 @@ class CalendarMonths(CalendarDays):
         """Returns the window with this end."""
         return Window(self._start(self.number_of(end) - self.span), end)
 
-    def _shown(self, number: int) -> int:
+    def _local_start(self, number: int) -> int:
         """Returns the local time at which pane ``number`` begins, by the Gregorian calendar."""
         year, month = divmod(1970 * 12 + self._first + number * self._months - 2, 12)  # years that begin in March
         days = year * 365 + year // 4 - year // 100 + year // 400 + (153 * month + 2) // 5

@@ -79,7 +79,7 @@ class Panes:
     Args:
         layout: the positions of the windows.
         grace: the allowed lateness in microseconds.
-        early: whether open windows fire too, through :meth:`look`.
+        early: whether open windows fire too, through :meth:`fire_early`.
         delta: whether a row covers only the events since its window last fired, instead of all.
 
     Attributes:
@@ -120,7 +120,7 @@ class Panes:
             end = self._layout.end_after(end)
         return place
 
-    def look(self) -> list[Firing]:
+    def fire_early(self) -> list[Firing]:
         """Returns an early firing for each open window that has changed since it last fired."""
         firings = [self._fire(end, "early", tuple(sorted(places))) for end, places in self._fresh.items()]
         self._fresh.clear()

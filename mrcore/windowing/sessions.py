@@ -160,7 +160,7 @@ class Sessions(Generic[K]):
         (self._late if closes_at <= watermark else self._changed)[key, session] = None
         return Change(session, overlapping)
 
-    def look(self) -> list[SessionFiring[K]]:
+    def fire_early(self) -> list[SessionFiring[K]]:
         """Returns an early firing for each open session that has changed since it last fired."""
         return [self._fire(key, session, "early") for key, session in [*self._changed]]
 
@@ -169,7 +169,7 @@ class Sessions(Generic[K]):
         firings = []
         while self._closing and (self._closing[0][0] <= watermark or watermark == TIME_MAX):
             _, _, key, session = heapq.heappop(self._closing)
-            if self._is_there(key, session):
+            if self._exists(key, session):
                 firings.append(self._fire(key, session, "on_time"))
         return firings
 
@@ -189,7 +189,7 @@ class Sessions(Generic[K]):
         expired = []
         while self._forgotten and (self._forgotten[0][0] <= watermark or watermark == TIME_MAX):
             _, _, key, session = heapq.heappop(self._forgotten)
-            if self._is_there(key, session):
+            if self._exists(key, session):
                 self._sessions[key].remove(session)
                 if not self._sessions[key]:
                     del self._sessions[key]
@@ -210,7 +210,7 @@ class Sessions(Generic[K]):
             heapq.heappush(self._closing, (self._closes_at(session), self._count, key, session))
         heapq.heappush(self._forgotten, (self._closes_at(session) + self._grace, self._count, key, session))
 
-    def _is_there(self, key: K, session: Window) -> bool:
+    def _exists(self, key: K, session: Window) -> bool:
         """Returns whether a session still exists: it has neither merged into another nor expired."""
         sessions = self._sessions.get(key, [])
         index = bisect_left(sessions, session)

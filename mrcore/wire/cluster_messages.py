@@ -351,7 +351,7 @@ FromCoordinator = (
     | DatasetOrder
     | MemberKeys
 )
-Aside = AskPiece | InputsFound | DatasetNews
+NonSchedulerMessage = AskPiece | InputsFound | DatasetNews
 """Worker messages that have no generation and are not handled by the scheduler."""
 
 FROM_WORKER: Codec[FromWorker] = Codec(FromWorker, FROM_WORKER_BYTES_MAX)

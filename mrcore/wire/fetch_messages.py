@@ -200,7 +200,7 @@ class Request(NamedTuple):
         return self.asked
 
 
-class Told(NamedTuple):
+class MemberMessage(NamedTuple):
     """An authenticated one-way message from a member of the cluster."""
 
     number: int  # on its connection, from 0
@@ -209,7 +209,7 @@ class Told(NamedTuple):
     stamp: int
 
 
-def bytes_behind(size: int, offset: int, left: int) -> int:
+def answer_body_size(size: int, offset: int, left: int) -> int:
     """Returns how many bytes follow the header of an answer.
 
     The server sends no answers about further files of a request once ``left`` is used up.
@@ -225,7 +225,7 @@ def bytes_behind(size: int, offset: int, left: int) -> int:
 CODEC: Codec[Fetch | Prove | Tell | Store] = Codec(Fetch | Prove | Tell | Store, REQUEST_BYTES_MAX - MAC_BYTES)
 
 
-class Seals:
+class ConnectionMacs:
     """Computes the MACs of one connection, bound to its nonces and certificate."""
 
     def __init__(self, reader_nonce: bytes, server_nonce: bytes, binding: bytes) -> None:
@@ -264,7 +264,7 @@ def nonce_of(greeting: bytes) -> bytes:
     return greeting[len(MAGIC) :]
 
 
-class _Asked:
+class _PendingRequest:
     """A request that is not fully answered. ``place`` is the index of the next expected file."""
 
     def __init__(self, number: int, request: Fetch | Store) -> None:
@@ -305,18 +305,18 @@ class ReaderEnd:
         self._key = key
         self._nonce = nonce
         self._binding = binding
-        self._seals: Seals | None = None
-        self._asked: deque[_Asked] = deque()
+        self._macs: ConnectionMacs | None = None
+        self._pending: deque[_PendingRequest] = deque()
         self._count = 0
 
     @property
     def is_waiting(self) -> bool:
         """Whether any request is still unanswered."""
-        return bool(self._asked)
+        return bool(self._pending)
 
     def greet(self, greeting: bytes) -> None:
         """Processes the server's greeting, its first ``GREETING_BYTES`` bytes."""
-        self._seals = Seals(self._nonce, nonce_of(greeting), self._binding)
+        self._macs = ConnectionMacs(self._nonce, nonce_of(greeting), self._binding)
 
     def ask(
         self,
@@ -338,35 +338,35 @@ class ReaderEnd:
 
     def _send(self, message: Fetch | Store) -> bytes:
         """Encodes a request and records that its answer is pending."""
-        assert self._seals is not None
-        request = self._seals.request(self._key, self._count, message)
-        self._asked.append(_Asked(self._count, message))
+        assert self._macs is not None
+        request = self._macs.request(self._key, self._count, message)
+        self._pending.append(_PendingRequest(self._count, message))
         self._count += 1
         return request
 
     def answer(self, data: bytes) -> Answer:
         """Verifies and decodes the next answer header, of ``ANSWER_BYTES`` bytes. The file's bytes follow it."""
-        assert self._seals is not None
-        pending = self._asked[0]
+        assert self._macs is not None
+        pending = self._pending[0]
         head = data[: _HEAD.size]
-        expected_mac = self._seals.of_answer(self._key, pending.number, pending.place, head)
+        expected_mac = self._macs.of_answer(self._key, pending.number, pending.place, head)
         if not hmac.compare_digest(expected_mac, data[_HEAD.size :]):
             raise AuthenticationError("a data port response is not authenticated with the job's key")
         kind, value = _HEAD.unpack(head)
         if kind not in pending.kinds or value > INT64_MAX:
             raise ProtocolError(f"unknown data port response kind {kind}")
-        body_size = bytes_behind(value, pending.offset, pending.left) if kind == Kind.FILE else 0
+        body_size = answer_body_size(value, pending.offset, pending.left) if kind == Kind.FILE else 0
         answer = Answer(pending.number, pending.place, Kind(kind), value, body_size)
-        self._pass(pending, answer)
+        self._advance(pending, answer)
         return answer
 
-    def _pass(self, pending: _Asked, answer: Answer) -> None:
+    def _advance(self, pending: _PendingRequest, answer: Answer) -> None:
         """Moves on to the request's next file, and drops the request once no more answers will come for it."""
         pending.place = pending.place + 1
         pending.offset = 0
         pending.left = pending.left - answer.behind
         if pending.place == pending.count or not pending.left or answer.kind is Kind.BUSY:
-            self._asked.popleft()
+            self._pending.popleft()
 
 
 class ServerEnd:
@@ -388,26 +388,26 @@ class ServerEnd:
         self._key_of = key_of
         self._binding = binding
         self._start = b""
-        self._seals: Seals | None = None
+        self._macs: ConnectionMacs | None = None
         self._frames = FrameDecoder(REQUEST_BYTES_MAX)
         self._count = 0
 
-    def feed(self, data: bytes) -> Iterator[Request | Told]:
+    def feed(self, data: bytes) -> Iterator[Request | MemberMessage]:
         """Consumes received bytes, and yields each complete request after authenticating it."""
-        if self._seals is None:
+        if self._macs is None:
             self._start += data
             if not MAGIC.startswith(self._start[: len(MAGIC)]):
                 # Raises ProtocolError, without waiting for the rest of the greeting.
                 nonce_of(self._start)
             if len(self._start) < GREETING_BYTES:
                 return
-            self._seals = Seals(nonce_of(self._start[:GREETING_BYTES]), self._nonce, self._binding)
+            self._macs = ConnectionMacs(nonce_of(self._start[:GREETING_BYTES]), self._nonce, self._binding)
             data = self._start[GREETING_BYTES:]
             self._start = b""
         for frame in self._frames.feed(data):
-            yield self._check(self._seals, frame)
+            yield self._check(self._macs, frame)
 
-    def _check(self, macs: Seals, frame: bytes) -> Request | Told:
+    def _check(self, macs: ConnectionMacs, frame: bytes) -> Request | MemberMessage:
         """Decodes a frame and verifies its MAC with the key of the job that it names."""
         mac = frame[:MAC_BYTES]
         payload = frame[MAC_BYTES:]
@@ -420,10 +420,10 @@ class ServerEnd:
             raise AuthenticationError("a request is not authenticated with the job's key")
         self._count += 1
         if isinstance(message, Tell):
-            return Told(self._count - 1, message.body, key, message.stamp)
+            return MemberMessage(self._count - 1, message.body, key, message.stamp)
         return Request(self._count - 1, message, key)
 
-    def answer(self, request: Request | Told, place: int, kind: Kind, value: int = 0) -> bytes:
+    def answer(self, request: Request | MemberMessage, place: int, kind: Kind, value: int = 0) -> bytes:
         """Returns the answer header for the file at index ``place`` of a request."""
-        assert self._seals is not None
-        return self._seals.answer(request.key, request.number, place, kind, value)
+        assert self._macs is not None
+        return self._macs.answer(request.key, request.number, place, kind, value)

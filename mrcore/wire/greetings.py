@@ -102,7 +102,7 @@ class Versions(NamedTuple):
         return newest if newest >= max(self.oldest, other.oldest) else None
 
 
-SPOKEN = Versions(Version(2, 0), Version(2, 3))
+SUPPORTED_VERSIONS = Versions(Version(2, 0), Version(2, 3))
 """The versions that this release supports.
 
 Up to 1.1, messages had no timestamps. 2.1 added replicated coordinators, 2.2 spans and metrics, and 2.3 local faults.

@@ -50,7 +50,7 @@ from mrcore.wire.greetings import (
     HANDSHAKE_FRAME_MAX,
     MAGIC,
     NONCE_BYTES,
-    SPOKEN,
+    SUPPORTED_VERSIONS,
     TOKEN_BYTES_MIN,
     UNBOUND,
     Hello,
@@ -79,7 +79,7 @@ STEPS_MAX = 256
 TIMEOUT_NS = 10_000_000_000
 """The default handshake timeout: a thousand round trips in a local network, or thirty around the earth."""
 
-_DUE: dict[State, type[Hello] | type[Proof]] = {
+_EXPECTED_MESSAGE: dict[State, type[Hello] | type[Proof]] = {
     State.GREETED: Hello,
     State.ACCEPTED: Hello,
     State.CHALLENGED: Proof,
@@ -147,7 +147,7 @@ class Handshake:
         token: bytes | Mapping[Role, Sequence[bytes]],
         nonce: bytes,
         deadline_ns: int,
-        versions: Versions = SPOKEN,
+        versions: Versions = SUPPORTED_VERSIONS,
         binding: bytes = UNBOUND,
     ) -> None:
         assert len(nonce) == NONCE_BYTES
@@ -184,7 +184,7 @@ class Handshake:
             return self._handle(Event.EXHAUSTED)
         step = Step(self.state)
         try:
-            for payload in self._frames.feed(self._behind_magic(data)):
+            for payload in self._frames.feed(self._strip_magic(data)):
                 next_step = self._handle(self._event_of(payload))
                 step = next_step._replace(send=step.send + next_step.send)
                 if self.state in FINAL:
@@ -211,7 +211,10 @@ class Handshake:
             self._error = parse_error or error_of(event, self._own, self._peer, self._refusal)
         is_authenticated = action in (Action.WELCOME, Action.PROVE_AND_WELCOME)
         return Step(
-            self.state, self._send(action, event), self._welcome() if is_authenticated else None, error=self._error
+            self.state,
+            self._send(action, event),
+            self._authenticated_peer() if is_authenticated else None,
+            error=self._error,
         )
 
     def _event_of(self, payload: bytes) -> Event:
@@ -224,10 +227,10 @@ class Handshake:
         if isinstance(greeting, Refusal):
             self._refusal = greeting
             return Event.REFUSAL_RECEIVED
-        if not isinstance(greeting, _DUE.get(self.state, ())):
+        if not isinstance(greeting, _EXPECTED_MESSAGE.get(self.state, ())):
             return Event.MISPLACED
         if isinstance(greeting, Proof):
-            return Event.PROOF_HELD if self._holds(greeting) else Event.PROOF_FAILED
+            return Event.PROOF_HELD if self._verify_proof(greeting) else Event.PROOF_FAILED
         self._peer = greeting
         self._peer_hello = payload
         if greeting.role.dials is self._own.role.dials or greeting.nonce == self._own.nonce:
@@ -235,7 +238,7 @@ class Handshake:
         agreed = greeting.versions.agree(self._own.versions)
         return Event.VERSIONS_DIFFERED if agreed is None else Event.HELLO_SUITED
 
-    def _holds(self, proof: Proof) -> bool:
+    def _verify_proof(self, proof: Proof) -> bool:
         """Returns whether a proof matches a token for the peer's role. If so, our own proof will use that token."""
         assert self._peer is not None
         for key in self._keys.get(self._peer.role, ()):
@@ -258,7 +261,7 @@ class Handshake:
         self._opened = True
         return opening + encode_frame(payload)
 
-    def _behind_magic(self, data: bytes) -> bytes:
+    def _strip_magic(self, data: bytes) -> bytes:
         """Returns the part of ``data`` that comes after the peer's magic.
 
         Raises:
@@ -281,7 +284,7 @@ class Handshake:
         peer_hello = self._peer_hello
         return (own_hello, peer_hello) if self._own.role.dials else (peer_hello, own_hello)
 
-    def _welcome(self) -> Peer:
+    def _authenticated_peer(self) -> Peer:
         assert self._peer is not None
         theirs = self._peer.versions
         ours = self._own.versions

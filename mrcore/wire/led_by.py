@@ -4,7 +4,7 @@ import msgspec
 
 from mrcore.wire.cluster_fields import Text
 
-NOBODY_LEADS = "no coordinator is the leader: a majority must be up and able to reach each other"
+NO_LEADER_MESSAGE = "no coordinator is the leader: a majority must be up and able to reach each other"
 
 
 class LedBy(msgspec.Struct, frozen=True, array_like=True, tag="led_by"):

@@ -36,11 +36,11 @@ from mrcore.wire.fetch_messages import (
     MAGIC,
     NONCE_BYTES,
     Kind,
-    Seals,
+    ConnectionMacs,
     Tell,
     nonce_of,
 )
-from mrcore.wire.greetings import SPOKEN, Role
+from mrcore.wire.greetings import SUPPORTED_VERSIONS, Role
 from mrcore.wire.handshake import Peer, Step
 from mrcore.wire.handshake_table import State
 
@@ -51,7 +51,8 @@ def key_of_members(secret: bytes, token: bytes) -> bytes:
     """Derives the membership key from a join token, so that rotating the token excludes holders of the old one.
 
     Args:
-        secret: the coordinator's secret, from :func:`mrcore.distributed.coordinator.state_folder.own_secret`.
+        secret: the coordinator's secret, from
+            :func:`mrcore.distributed.coordinator.state_folder.load_or_create_secret`.
     """
     return hmac.digest(secret, _CONTEXT + hmac.digest(secret, token, hashlib.sha256), hashlib.sha256)
 
@@ -62,7 +63,7 @@ def name_of(key: bytes) -> str:
     return f"members-{hashlib.sha256(key).hexdigest()[:16]}"
 
 
-class SpeakingEnd:
+class MemberSender:
     """The sending side of a membership connection. Implements :class:`mrcore.net.greeting.Exchange`.
 
     Args:
@@ -79,8 +80,8 @@ class SpeakingEnd:
         self._nonce = nonce
         self._binding = binding
         self._deadline_ns = deadline_ns
-        self._seals: Seals | None = None
-        self._heard = b""
+        self._macs: ConnectionMacs | None = None
+        self._received = b""
         self._count = 0
 
     def handle_start(self, now_ns: int) -> Step:
@@ -89,22 +90,22 @@ class SpeakingEnd:
 
     def handle_bytes(self, data: bytes, now_ns: int) -> Step:
         """Handles bytes from the peer: first its greeting, then the answer that proves that it has the key."""
-        self._heard += data
+        self._received += data
         try:
-            if self._seals is None:
-                if len(self._heard) < GREETING_BYTES:
+            if self._macs is None:
+                if len(self._received) < GREETING_BYTES:
                     return Step(State.GREETED)
-                greeting = self._heard[:GREETING_BYTES]
-                self._heard = self._heard[GREETING_BYTES:]
-                self._seals = Seals(self._nonce, nonce_of(greeting), self._binding)
+                greeting = self._received[:GREETING_BYTES]
+                self._received = self._received[GREETING_BYTES:]
+                self._macs = ConnectionMacs(self._nonce, nonce_of(greeting), self._binding)
                 return Step(State.PROVED, self.tell(b""))
-            if len(self._heard) < ANSWER_BYTES:
+            if len(self._received) < ANSWER_BYTES:
                 return Step(State.PROVED)
-            if not hmac.compare_digest(self._heard, self._seals.answer(self._key, 0, 0, Kind.HEARD, 0)):
+            if not hmac.compare_digest(self._received, self._macs.answer(self._key, 0, 0, Kind.HEARD, 0)):
                 raise AuthenticationError("the peer does not have this cluster's key: it may belong to another cluster")
         except (AuthenticationError, ProtocolError) as error:
             return Step(State.REFUSED, error=error)
-        return Step(State.AUTHENTICATED, peer=Peer(Role.WORKER, "member", SPOKEN.newest, is_newer=False))
+        return Step(State.AUTHENTICATED, peer=Peer(Role.WORKER, "member", SUPPORTED_VERSIONS.newest, is_newer=False))
 
     def handle_end(self) -> Step:
         """Fails the handshake, because the peer has closed the connection."""
@@ -125,7 +126,7 @@ class SpeakingEnd:
         Raises:
             ProtocolError: it is too large.
         """
-        assert self._seals is not None
-        message = self._seals.request(self._key, self._count, Tell(self._name, body, stamp))
+        assert self._macs is not None
+        message = self._macs.request(self._key, self._count, Tell(self._name, body, stamp))
         self._count += 1
         return message

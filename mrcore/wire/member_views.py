@@ -8,7 +8,7 @@ import msgspec
 
 from mrcore.wire.cluster_fields import COUNTER_NAME_MAX, Addresses, Count, HostName, Text
 
-_MANY = 1 << 13
+_ENTRIES_MAX = 1 << 13
 _Name = Annotated[str, msgspec.Meta(max_length=64)]
 _Hosts = Annotated[tuple[HostName, ...], msgspec.Meta(max_length=64)]
 
@@ -41,7 +41,7 @@ class SeenMember(msgspec.Struct, frozen=True, array_like=True):
 class MembersView(msgspec.Struct, frozen=True, array_like=True, tag="members_view"):
     """Answers AskMembers."""
 
-    members: Annotated[tuple[SeenMember, ...], msgspec.Meta(max_length=_MANY)]
+    members: Annotated[tuple[SeenMember, ...], msgspec.Meta(max_length=_ENTRIES_MAX)]
 
 
 class SeenSeat(msgspec.Struct, frozen=True, array_like=True):
@@ -58,7 +58,7 @@ class RingView(msgspec.Struct, frozen=True, array_like=True, tag="ring_view"):
 
     hosts: Count  # hosts that are eligible for the ring
     hosts_min: Count  # hosts needed to form a ring
-    seats: Annotated[tuple[SeenSeat, ...], msgspec.Meta(max_length=_MANY)]  # empty: there is no ring
+    seats: Annotated[tuple[SeenSeat, ...], msgspec.Meta(max_length=_ENTRIES_MAX)]  # empty: there is no ring
     fault: Text = ""  # what is wrong with it
 
 
@@ -70,4 +70,4 @@ class HoldersView(msgspec.Struct, frozen=True, array_like=True, tag="holders_vie
     replicas: _Hosts
     hops: Count
     timeouts: Count
-    holders: Annotated[dict[str, tuple[str, ...]], msgspec.Meta(max_length=_MANY)]  # keyed by the item held
+    holders: Annotated[dict[str, tuple[str, ...]], msgspec.Meta(max_length=_ENTRIES_MAX)]  # keyed by the item held

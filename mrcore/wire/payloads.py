@@ -18,10 +18,10 @@ from mrcore.errors import ProtocolError
 
 M = TypeVar("M")
 
-_NO_MESSAGE = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
+_DECODE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 """msgspec's own error, and those that its parser lets through: for invalid UTF-8 and a thousand levels of nesting."""
 
-_NO_BYTES = (msgspec.MsgspecError, UnicodeEncodeError, RecursionError, OverflowError, TypeError)
+_ENCODE_ERRORS = (msgspec.MsgspecError, UnicodeEncodeError, RecursionError, OverflowError, TypeError)
 
 
 def decode_payload(decoder: msgspec.msgpack.Decoder[M], payload: bytes | memoryview) -> M:
@@ -32,7 +32,7 @@ def decode_payload(decoder: msgspec.msgpack.Decoder[M], payload: bytes | memoryv
     """
     try:
         return decoder.decode(payload)
-    except _NO_MESSAGE as error:
+    except _DECODE_ERRORS as error:
         raise ProtocolError(f"a message that does not parse: {error}") from error
 
 
@@ -73,7 +73,7 @@ class Codec(Generic[M]):
         """
         try:
             payload = msgspec.msgpack.encode(message)
-        except _NO_BYTES as error:
+        except _ENCODE_ERRORS as error:
             raise ProtocolError(f"a message that cannot be sent: {error}") from error
         self.decode(payload)
         return payload

@@ -53,7 +53,7 @@ class StampedFrames:
     ) -> None:
         self._clock = clock
         self._decoder = FrameDecoder(size_max + _STAMP.size)
-        self._hear = hear
+        self._on_timestamp = hear
         self.stamp = 0
 
     def encode(self, message: bytes, stamp: int | None = None) -> bytes:
@@ -84,7 +84,7 @@ class StampedFrames:
                     f"a frame of {len(payload)} bytes is too short to hold its {_STAMP.size}-byte timestamp"
                 )
             (self.stamp,) = _STAMP.unpack_from(payload)
-            self._hear(self.stamp, self._clock.receive(self.stamp))
+            self._on_timestamp(self.stamp, self._clock.receive(self.stamp))
             yield memoryview(payload)[_STAMP.size :]
 
     def take_rest(self) -> bytes:

@@ -8,7 +8,7 @@ import msgspec
 
 from mrcore.wire.cluster_fields import Addresses, Bytes, Count, HostName, Name, Text
 
-_MANY = 1 << 20
+_ENTRIES_MAX = 1 << 20
 
 
 class AskView(msgspec.Struct, frozen=True, array_like=True, tag="ask_view"):
@@ -78,9 +78,10 @@ class SeenRefusal(msgspec.Struct, frozen=True, array_like=True):
 class View(msgspec.Struct, frozen=True, array_like=True, tag="view"):
     """Answers AskView."""
 
-    workers: Annotated[tuple[SeenWorker, ...], msgspec.Meta(max_length=_MANY)]
-    jobs: Annotated[tuple[SeenJob, ...], msgspec.Meta(max_length=_MANY)]
+    workers: Annotated[tuple[SeenWorker, ...], msgspec.Meta(max_length=_ENTRIES_MAX)]
+    jobs: Annotated[tuple[SeenJob, ...], msgspec.Meta(max_length=_ENTRIES_MAX)]
     log: SeenLog | None = None  # None with a single coordinator
-    evictions: Annotated[tuple[SeenEviction, ...], msgspec.Meta(max_length=_MANY)] = ()
-    metrics: Annotated[str, msgspec.Meta(max_length=_MANY)] = ""  # for Prometheus; empty: not wanted, or before 2.2
-    refusals: Annotated[tuple[SeenRefusal, ...], msgspec.Meta(max_length=_MANY)] = ()
+    evictions: Annotated[tuple[SeenEviction, ...], msgspec.Meta(max_length=_ENTRIES_MAX)] = ()
+    # For Prometheus; empty: not wanted, or before 2.2.
+    metrics: Annotated[str, msgspec.Meta(max_length=_ENTRIES_MAX)] = ""
+    refusals: Annotated[tuple[SeenRefusal, ...], msgspec.Meta(max_length=_ENTRIES_MAX)] = ()

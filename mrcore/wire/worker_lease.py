@@ -8,11 +8,11 @@ keeps the result of each attempt until then, and resends it after reconnecting.
 
 The caller owns the connection and the clock, which must not jump. It
 
-1. calls ``register`` when it sends Register, which lists the running attempts followed by :meth:`WorkerLease.unheard`.
-   It does not register again on this connection before the answer;
+1. calls ``register`` when it sends Register, which lists the running attempts followed by
+   :meth:`WorkerLease.unacknowledged`. It does not register again on this connection before the answer;
 2. passes the answer to ``grant``, and sends the returned messages. If it has given up since it registered, the listed
    attempts are gone, so it calls ``give_up`` again and registers anew;
-3. calls ``beat`` for the number of each heartbeat, and passes the acknowledgements to :meth:`WorkerLease.hear`;
+3. calls ``beat`` for the number of each heartbeat, and passes the acknowledgements to :meth:`WorkerLease.acknowledge`;
 4. passes the result of each attempt to ``keep``, and also sends it if the worker is currently registered;
 5. stops all attempts at the time ``ends_ns`` or on LeaseLost, and calls ``give_up``.
 """
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from mrcore.base.ids import AttemptId
     from mrcore.wire.cluster_messages import Heard, Registered
 
-CAUTION = 100
+CLOCK_DRIFT_DIVISOR = 100
 """A worker shortens its lease by one part in this many, because its clock may run slower than the coordinator's."""
 
 
@@ -62,7 +62,7 @@ class WorkerLease:
         """Starts a new generation, and returns the unacknowledged results to resend under it."""
         self.generation = answer.generation
         self._sequence = 0
-        self._lease_ns = answer.lease_ns - answer.lease_ns // CAUTION
+        self._lease_ns = answer.lease_ns - answer.lease_ns // CLOCK_DRIFT_DIVISOR
         self.ends_ns = self._registered_ns + self._lease_ns
         self._beats.clear()
         results = [msgspec.structs.replace(result, generation=answer.generation) for result, _ in self._ends.values()]
@@ -75,7 +75,7 @@ class WorkerLease:
         self._beats.append((self._sequence, now_ns))
         return self._sequence
 
-    def hear(self, answer: Heard) -> None:
+    def acknowledge(self, answer: Heard) -> None:
         """Renews the lease from when the acknowledged heartbeat was sent, and drops the results sent before it."""
         if answer.generation != self.generation or not self.ends_ns:
             return
@@ -91,7 +91,7 @@ class WorkerLease:
         """Discards the result of an attempt, because the coordinator no longer needs it."""
         self._ends.pop(attempt, None)
 
-    def unheard(self) -> list[AttemptId]:
+    def unacknowledged(self) -> list[AttemptId]:
         """Returns the attempts whose results the coordinator has not acknowledged."""
         return list(self._ends)
 

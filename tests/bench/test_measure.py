@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from mrcore.bench.footprint import folder_bytes, memory_below, peak_of
+from mrcore.bench.footprint import folder_bytes, descendant_memory, peak_of
 from mrcore.bench.measure import interleaved, measure, prepare
 from mrcore.errors import MrcoreError
 
@@ -46,7 +46,7 @@ def test_memory_is_the_sum_of_all_descendants():
     command = ["sh", "-c", '"$@"; true', "sh", sys.executable, "-S", "-c", program]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as shell:
         shell.stdout.read(2)
-        size, processes = memory_below(shell.pid)
+        size, processes = descendant_memory(shell.pid)
     assert processes == 2 and 60 <= size >> 20 < 90
 
 

@@ -12,7 +12,7 @@ import pytest
 
 import mrcore.cli.entry as entry_module
 from mrcore.cli.daemon import serve
-from mrcore.cli.stop_requests import Requests, Stopped
+from mrcore.cli.stop_requests import StopRequests, Stopped
 
 
 @pytest.fixture
@@ -22,10 +22,10 @@ def requests(monkeypatch):
     for number in (15, 1):
         signal.signal(number, signal.SIG_DFL)
     monkeypatch.setattr(sys, "unraisablehook", sys.unraisablehook)
-    made = Requests()
+    made = StopRequests()
     made.install()
     yield made
-    made.hold()
+    made.disable_interrupts()
     for number, handler in before.items():
         signal.signal(number, handler)
 
@@ -52,7 +52,7 @@ class SlowService:
 
 def test_a_service_that_ends_slowly_is_not_disturbed(requests):
     service = SlowService()
-    requests.let_go()
+    requests.enable_interrupts()
     assert serve(argparse.Namespace(requests=requests), lambda note: service) == 0
     assert service.is_closed
 
@@ -61,12 +61,12 @@ def test_a_service_that_ends_slowly_is_not_disturbed(requests):
 def test_a_stop_request_is_deferred_until_modules_are_loaded(requests, number):
     os.kill(os.getpid(), number)
     with pytest.raises(Stopped) as stopped:
-        requests.let_go()
+        requests.enable_interrupts()
     assert stopped.value.number == number
 
 
 def test_only_the_first_of_several_stop_signals_takes_effect(requests):
-    requests.let_go()
+    requests.enable_interrupts()
     cleaned = False
     with pytest.raises(Stopped) as stopped:
         try:
@@ -108,7 +108,7 @@ def in_a_callback():
 
 @pytest.mark.parametrize("swallow", [in_a_destructor, in_a_function_that_catches_all, in_a_callback])
 def test_a_stop_request_is_raised_again_if_its_exception_is_swallowed(requests, capsys, swallow):
-    requests.let_go()
+    requests.enable_interrupts()
     with pytest.raises(Stopped):
         swallow()
         time.sleep(10)
@@ -116,7 +116,7 @@ def test_a_stop_request_is_raised_again_if_its_exception_is_swallowed(requests, 
 
 
 def test_a_stop_request_does_not_interrupt_generator_cleanup(requests):
-    requests.let_go()
+    requests.enable_interrupts()
     steps = []
 
     def numbers():
@@ -136,8 +136,8 @@ def test_a_stop_request_does_not_interrupt_generator_cleanup(requests):
 
 
 def test_a_stop_request_has_no_effect_once_the_outcome_is_final(requests):
-    requests.let_go()
-    requests.hold()
+    requests.enable_interrupts()
+    requests.disable_interrupts()
     os.kill(os.getpid(), signal.SIGTERM)
     time.sleep(0.12)
     assert requests.number == signal.SIGTERM
@@ -145,7 +145,7 @@ def test_a_stop_request_has_no_effect_once_the_outcome_is_final(requests):
 
 def test_signals_that_were_ignored_stay_ignored_and_handlers_are_told_apart():
     code = (
-        "import signal\nfrom mrcore.cli.entry import Requests\nr = Requests(); r.install()\n"
+        "import signal\nfrom mrcore.cli.entry import StopRequests\nr = StopRequests(); r.install()\n"
         "print(signal.getsignal(1) is signal.SIG_IGN, r.is_handler(signal.getsignal(15)), r.is_handler(signal.SIG_DFL))"
     )
     command = ["env", "--ignore-signal=HUP", sys.executable, "-P", "-c", code]

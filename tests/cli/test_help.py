@@ -7,13 +7,13 @@ import shlex
 import pytest
 
 from mrcore.cli.overview import COMMANDS
-from mrcore.cli.parser import below
+from mrcore.cli.parser import subcommand_parsers
 from mrcore.cli.parsing import build_parser, parse
 
 
 def walk(parser):
     yield parser
-    for inner in below(parser).values():
+    for inner in subcommand_parsers(parser).values():
         yield from walk(inner)
 
 
@@ -96,20 +96,20 @@ def test_help_is_short_while_help_all_and_the_help_verb_are_complete(shell, comm
 @pytest.mark.parametrize("command", ["sort", "grep"])
 def test_an_abbreviation_of_help_is_not_ambiguous(shell, command):
     for flag in "--he", "--hel":
-        assert shell.run(command, flag)[:2] == (0, below(TOP)[command].format_help().encode())
+        assert shell.run(command, flag)[:2] == (0, subcommand_parsers(TOP)[command].format_help().encode())
 
 
 def test_the_first_page_lists_each_command_once_under_its_subject():
     groups = dict(re.findall(r"^([a-z ]+):\n((?:  [a-z]+  +\S.*\n)+)", TOP.format_help(), re.MULTILINE))
     names = {subject: [line.split()[0] for line in lines.splitlines()] for subject, lines in groups.items()}
-    assert sorted(name for some in names.values() for name in some) == sorted(below(TOP))
+    assert sorted(name for some in names.values() for name in some) == sorted(subcommand_parsers(TOP))
     assert "wordcount" in names["text"] and "join" in names["tables"] and "worker" in names["cluster"]
 
 
 def test_the_first_page_has_the_summary_of_each_parser():
     listed = {name: summary for commands in COMMANDS.values() for name, summary in commands.items()}
-    assert listed == {name: parser.summary for name, parser in below(TOP).items()}
+    assert listed == {name: parser.summary for name, parser in subcommand_parsers(TOP).items()}
 
 
 def test_a_job_builds_only_its_own_parser():
-    assert list(below(parse(["join", "a.csv", "b.csv"]).parser)) == ["join"]
+    assert list(subcommand_parsers(parse(["join", "a.csv", "b.csv"]).parser)) == ["join"]

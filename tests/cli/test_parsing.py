@@ -4,11 +4,11 @@ import sys
 
 import pytest
 
-from mrcore.cli.parser import below
+from mrcore.cli.parser import subcommand_parsers
 from mrcore.cli.parsing import build_parser, parse
 from mrcore.errors import UsageError, did_you_mean
 
-VERBS = sorted(below(build_parser()))
+VERBS = sorted(subcommand_parsers(build_parser()))
 
 
 @pytest.mark.parametrize(

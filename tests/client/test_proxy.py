@@ -37,7 +37,7 @@ class Proxy(http.server.BaseHTTPRequestHandler):
 )
 def test_the_error_says_what_the_proxy_has_done(monkeypatch, status, size, exit_code, said):
     monkeypatch.setenv("MRCORE_TOKEN", "mrcore-api-" + "x" * 43)
-    monkeypatch.setattr(requests, "FIRST_S", 0)
+    monkeypatch.setattr(requests, "FIRST_CONTACT_TIMEOUT_S", 0)
     with http.server.HTTPServer(("127.0.0.1", 0), Proxy) as server:
         (thread := threading.Thread(target=server.handle_request)).start()
         client = requests.Requests(f"http://127.0.0.1:{server.server_port}", None, None)

@@ -33,7 +33,7 @@ from mrcore.storage.journals import clock_file, journal_file
 from mrcore.storage.outputs import key_file, manifest, output_owners
 from mrcore.streaming import operators as operators_package
 from mrcore.streaming.failover import entries
-from mrcore.streaming.operators.functions import MappedResults, PassedLines
+from mrcore.streaming.operators.functions import MappedResults, SourceFunctionLines
 from mrcore.streaming.runner import state_folder
 from mrcore.views import documents
 from tests.compatibility import store_job_case
@@ -136,7 +136,7 @@ def test_each_operator_has_run_in_the_newest_fixture_of_streams():
     modules = [importlib.import_module(module.name) for module in found]
     classes = [kind for module in modules for _, kind in inspect.getmembers(module, inspect.isclass)]
     own = [kind for kind in classes if kind.__module__.startswith(operators_package.__name__)]
-    takers = [kind for kind in own if hasattr(kind, "restore") or issubclass(kind, PassedLines | MappedResults)]
+    takers = [kind for kind in own if hasattr(kind, "restore") or issubclass(kind, SourceFunctionLines | MappedResults)]
     operators = {kind.__name__ for kind in takers if not getattr(kind, "_is_protocol", False)}
     files = files_in(releases_with("streams")[-1], "streams")
     used = {kind for name, content in files if name.endswith("/operators.json") for kind in json.loads(content)}

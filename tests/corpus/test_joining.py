@@ -55,7 +55,7 @@ def steps(monkeypatch):
         return halves
 
     monkeypatch.setattr(StageSteps, "run", recorded)
-    monkeypatch.setattr(corpus_driver, "REMOVALS_HERE_BYTES", 0)
+    monkeypatch.setattr(corpus_driver, "DRIVER_REMOVALS_BYTES_MAX", 0)
     return finished
 
 

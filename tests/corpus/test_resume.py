@@ -23,7 +23,7 @@ from mrcore.stages.corpus import driver as corpus_driver
 
 runpy.run_path({killed_crawl.__file__!r})["kill_in"](sys.argv[1])
 corpus_driver.TABLE_MAX = int(sys.argv[2])
-corpus_driver.REMOVALS_HERE_BYTES = 0
+corpus_driver.DRIVER_REMOVALS_BYTES_MAX = 0
 sys.exit(main(sys.argv[3:]))
 """
 

@@ -12,7 +12,7 @@ from each import some
 
 import mrcore as mr
 from mrcore.runtime import cache
-from mrcore.storage.intermediate.workdir import OURS
+from mrcore.storage.intermediate.workdir import WORK_DIR_PATTERN
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])  # workers do not find the tests
 HERE = mr.Inline()
@@ -43,7 +43,7 @@ def noting(path, function):
 
 
 def kept(tmp):
-    return [name for name in os.listdir(os.fsencode(tmp)) if re.fullmatch(OURS, name)]
+    return [name for name in os.listdir(os.fsencode(tmp)) if re.fullmatch(WORK_DIR_PATTERN, name)]
 
 
 @BOTH
@@ -102,7 +102,7 @@ def test_a_job_succeeds_without_room_for_its_cache_and_the_next_job_rebuilds_it(
 
     counts = words.count().cache()
     with monkeypatch.context() as patch:
-        patch.setattr(cache, "_moved", full)
+        patch.setattr(cache, "_rename_or_copy", full)
         assert counts.size(HERE) == 500 and kept(tmp) == []
     assert counts.size(HERE) == 500 and len(kept(tmp)) == 1
 

@@ -89,7 +89,7 @@ def test_intermediate_rows_of_nulls_are_not_reported_as_input(tmp_path, capfd):
 def test_the_size_of_groups_as_csv_decides_the_part_files_of_a_later_shuffle(tmp_path, monkeypatch, fewer, parts):
     text = "".join(f'"k,{key}",{key / 7}\n' for key in range(2000))
     (tmp_path / "in.csv").write_text("k,v\n" + text)
-    monkeypatch.setattr("mrcore.base.config.BYTES_A_REDUCER", -(-len(text) // 2) - fewer)
+    monkeypatch.setattr("mrcore.base.config.BYTES_PER_REDUCER", -(-len(text) // 2) - fewer)
     groups = mr.read_csv(tmp_path / "in.csv").group_by("k").agg(v=mr.sum("v"))
     groups.sort_by("v").write_csv(f"{tmp_path}/out/", executor=mr.Inline())
     assert len(list((tmp_path / "out").glob("part-*"))) == parts

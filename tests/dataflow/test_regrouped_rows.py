@@ -52,7 +52,7 @@ def test_both_tiers_agree_on_groups_of_rows_made_by_functions(tmp_path, monkeypa
         rows.write_jsonl(tmp_path / f"{way}.jsonl", single=True, executor=mr.Inline())
         found.append((repr(rows.collect(mr.Inline())), sorted(map(repr, parts.read())), texts))
         grouped.append(rows.explain().count("group by"))
-        monkeypatch.setattr(properties, "groups_left_rows", lambda node: False)
+        monkeypatch.setattr(properties, "can_group_materialized_rows", lambda node: False)
     assert found[0] == found[1]
     assert grouped[0] == grouped[1] + 2  # in map tasks and in reduce tasks
     assert (tmp_path / "native.jsonl").read_bytes() == (tmp_path / "functions.jsonl").read_bytes()

@@ -14,7 +14,7 @@ import mrcore as mr
 from mrcore import resources
 from mrcore.base.config import GIB, MIB
 from mrcore.executors.job_events import AttemptEnded, Consumed, Ended, Planned
-from mrcore.runtime.program_memory import LEAST, ProgramMemory
+from mrcore.runtime.program_memory import OFFER_BYTES_MIN, ProgramMemory
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])  # workers do not find the tests
 
@@ -171,8 +171,8 @@ def memory(monkeypatch):
 def test_jobs_share_one_budget(memory):
     with memory.lend(None) as first, memory.lend(None) as second, memory.lend(GIB) as third:
         assert (first, second, third) == (8 * GIB, 2 * GIB, GIB)
-    with memory.lend(None), memory.lend(LEAST // 2) as little:
-        assert little == LEAST // 2
+    with memory.lend(None), memory.lend(OFFER_BYTES_MIN // 2) as little:
+        assert little == OFFER_BYTES_MIN // 2
     with memory.lend(30 * GIB) as alone:
         assert alone == 30 * GIB
 
@@ -216,4 +216,4 @@ def test_a_job_inside_of_another_never_waits_for_it(memory):
     with memory.lend(16 * GIB), memory.lend(None) as inner, memory.lend(8 * GIB) as asked:
         assert (inner, asked) == (0, 8 * GIB) or inner >= 0
     with memory.lend(None) as again:
-        assert again == 8 * GIB > LEAST > MIB
+        assert again == 8 * GIB > OFFER_BYTES_MIN > MIB

@@ -21,7 +21,7 @@ from mrcore.distributed.sent_tasks import decode_task
 from mrcore.distributed.worker.worker import Worker
 from mrcore.engine.spec import TextSource, decode_spec, encode_spec
 from mrcore.executors.job_events import AttemptBegan
-from mrcore.testing.executor_work import Notes, Work, lines_of
+from mrcore.testing.executor_work import EventRecorder, Work, lines_of
 from tests.distributed.small_cluster import SmallCluster
 
 
@@ -59,7 +59,7 @@ def fare(folder: Path, tasks: int, percent: int, further: int) -> Fared:
     cluster = SmallCluster(folder, workers=4, kinds=[kind])
     with contextlib.closing(cluster):
         work = Work(folder / "job")
-        notes = Notes()
+        notes = EventRecorder()
         with cluster.executor(work.folder, verify_tasks=further) as executor:
             found = list(executor.run(work.count_step(tasks), notes))
             lines = sorted(lines_of([result.output for half, result in found if half == 1]))

@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from mrcore.distributed.blob_puller import ASKED_MAX, BlobPuller, piece_of
+from mrcore.distributed.blob_puller import PIECES_IN_FLIGHT_MAX, BlobPuller, piece_of
 from mrcore.errors import InputError
 from mrcore.storage.inputs.blobs import BlobStore, name_of_bytes
 from mrcore.wire.blob_messages import PIECE_BYTES, BlobPiece
@@ -27,13 +27,13 @@ class Way:
 
     def want(self, data):
         name = name_of_bytes(data)
-        self.puller.want(name, len(data), lambda error: self.told.setdefault(name, []).append(error))
+        self.puller.request_blob(name, len(data), lambda error: self.told.setdefault(name, []).append(error))
         return name
 
     def answer(self, count=1 << 30):
         while self.asked and count:
-            assert len(self.asked) <= ASKED_MAX
-            self.puller.take(piece_of(self.there, self.asked.pop(0)))
+            assert len(self.asked) <= PIECES_IN_FLIGHT_MAX
+            self.puller.receive_piece(piece_of(self.there, self.asked.pop(0)))
             count -= 1
 
 
@@ -75,7 +75,7 @@ def test_a_transfer_resumes_where_the_connection_broke(way):
     way.puller.restart()
     assert way.asked[0].offset == 2 * PIECE_BYTES
     way.answer(1)
-    way.puller.take(late)  # it comes twice
+    way.puller.receive_piece(late)  # it comes twice
     way.answer()
     assert way.told == {name: [None]} and name in way.here
 
@@ -88,7 +88,7 @@ def test_a_transfer_resumes_where_the_connection_broke(way):
 def test_a_blob_that_cannot_come_is_an_error_and_the_next_one_comes(way, piece):
     bad = way.want(BLOBS[2])
     good = way.want(BLOBS[1])
-    way.puller.take(BlobPiece(bad, way.asked.pop(0).offset, piece))
+    way.puller.receive_piece(BlobPiece(bad, way.asked.pop(0).offset, piece))
     way.answer()
     (error,) = way.told[bad]
     assert type(error) is InputError and "has changed" in str(error)
@@ -104,7 +104,7 @@ def test_a_blob_that_the_disk_has_lost_is_an_error(way):
 
 def test_an_empty_blob_with_the_name_of_another_one_is_an_error_and_the_next_one_comes(way):
     told = []
-    way.puller.want("a" * 64, 0, told.append)
+    way.puller.request_blob("a" * 64, 0, told.append)
     good = way.want(BLOBS[1])
     way.answer()
     assert isinstance(told[0], InputError) and way.told[good] == [None]

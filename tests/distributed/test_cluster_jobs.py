@@ -119,7 +119,7 @@ def test_a_single_output_that_a_single_reader_cannot_reach_is_made_again(
 ):
     if not coordinator_helps:
         monkeypatch.setattr(fetch_asking, "PAUSES_NS", (10**6,) * 3)
-        monkeypatch.setattr(cluster.server.ports, "doubt", lambda *_: None)
+        monkeypatch.setattr(cluster.server.ports, "verify_unreachable", lambda *_: None)
     work = Work(tmp_path / "job")
 
     def close_port(results):
@@ -185,7 +185,7 @@ def test_a_worker_removes_folders_of_jobs_that_have_no_outputs(cluster, tmp_path
 def test_a_worker_with_a_copied_directory_is_refused_and_the_original_is_unharmed(cluster, tmp_path):
     (tmp_path / "machine-2").mkdir()
     shutil.copy(tmp_path / "machine-0/lock", tmp_path / "machine-2")
-    wait_for(lambda: len(cluster.server.ends) == 2)
+    wait_for(lambda: len(cluster.server.worker_connections) == 2)
     cluster.workers.append(cluster.start_worker(2))
     wait_for(lambda: any("has the same name" in note for note in cluster.notes))
     work = Work(tmp_path / "job")
@@ -252,7 +252,7 @@ def test_parts_come_to_the_output_by_whichever_way_there_is(cluster, tmp_path, m
 
 def test_parts_that_are_lost_after_their_list_was_fetched_are_made_again(cluster, tmp_path, monkeypatch):
     see_folder_seldom(monkeypatch, 0)
-    begin = ArrivingOutputs._begin
+    begin = ArrivingOutputs._on_output_fetched
     lost = []
 
     def lose_parts(self, output, news):
@@ -262,7 +262,7 @@ def test_parts_that_are_lost_after_their_list_was_fetched_are_made_again(cluster
                 os.unlink(path)
         begin(self, output, news)
 
-    monkeypatch.setattr(ArrivingOutputs, "_begin", lose_parts)
+    monkeypatch.setattr(ArrivingOutputs, "_on_output_fetched", lose_parts)
     (tmp_path / "rows.csv").write_text("land,town\n" + "".join(f"{n % 3},{n}\n" for n in range(2000)))
     rows = mr.read_csv(tmp_path / "rows.csv")
     there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")

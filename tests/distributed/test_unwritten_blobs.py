@@ -18,9 +18,9 @@ def test_an_unwritten_blob_stays_in_memory_until_its_job_ends(tmp_path):
     puller = BlobPuller(worker, asks.append)
     worker.pin("job", [name])
     for sent in blob + b"?", blob:
-        BlobPuller(coordinator, asks.append).take(BlobPiece(name, 0, sent))
-        puller.want(name, len(blob), errors.append)
-        puller.take(piece_of(coordinator, asks.pop()))
+        BlobPuller(coordinator, asks.append).receive_piece(BlobPiece(name, 0, sent))
+        puller.request_blob(name, len(blob), errors.append)
+        puller.receive_piece(piece_of(coordinator, asks.pop()))
     assert [error is None for error in errors] == [False, True]
     assert data_of_unwritten(worker.unwritten(name)) == b"a password"
     assert not [path for path in tmp_path.rglob("*") if path.is_file()]

@@ -7,7 +7,7 @@ import time
 import pytest
 
 from mrcore.cluster.clocks import offset
-from mrcore.executors.coordinator.clock_watch import AGAIN_NS, LOOK_NS, ClockWatch
+from mrcore.executors.coordinator.clock_watch import REPEAT_WARNING_NS, CLOCK_CHECK_INTERVAL_NS, ClockWatch
 from mrcore.net.process_clock import ProcessClock
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire import driver_messages as told
@@ -72,10 +72,10 @@ def test_a_worker_says_once_that_the_clock_of_its_coordinator_differs(cluster):
 def test_a_wrong_clock_is_named_again_when_it_was_right_in_between_or_after_an_hour():
     notes = []
     watch = ClockWatch(notes.append)
-    now_ns = LOOK_NS
+    now_ns = CLOCK_CHECK_INTERVAL_NS
     for wrong_ms in (600, 700, None, 700, 0, 600, 600):
-        watch.look([("it", wrong_ms)], now_ns)
-        now_ns += LOOK_NS
+        watch.check_clocks([("it", wrong_ms)], now_ns)
+        now_ns += CLOCK_CHECK_INTERVAL_NS
     assert len(notes) == 2
-    watch.look([("it", 600)], now_ns + AGAIN_NS)
+    watch.check_clocks([("it", 600)], now_ns + REPEAT_WARNING_NS)
     assert len(notes) == 3

@@ -22,7 +22,7 @@ from mrcore.net.unix_socket import connect, listen
 from mrcore.service import database
 from mrcore.service.state_folder import lock_state
 from mrcore.storage.filesystem.files import is_file_locked, link_or_copy
-from mrcore.storage.filesystem.folder_lock import lock_folder, taking_turn
+from mrcore.storage.filesystem.folder_lock import lock_folder, directory_mutex
 from mrcore.storage.filesystem.removal import remove_tree
 from tests.service.running_service import RunningService, wait_for
 
@@ -233,7 +233,7 @@ def test_the_fallbacks_lock_copy_and_connect(limited, tmp_path):
         link_or_copy(folder + b"/lock", folder + b"/copy")
     with listen(folder) as listener, connect(folder) as peer:
         assert peer.getpeername() == listener.getsockname()
-    with taking_turn(folder):
+    with directory_mutex(folder):
         assert is_file_locked(folder + b"/.turn")
 
 

@@ -129,8 +129,10 @@ def test_dictionary_encoded_strings_give_the_same_rows(folder, monkeypatch, dict
     pq.write_table(table, "x.parquet", row_group_size=2000, use_dictionary=dictionary, dictionary_pagesize_limit=9000)
     monkeypatch.setattr("mrcore.engine.scan.parquet_rows.leaves_of", lambda *_: "a test")
     coded = []
-    repeated = ParquetFile._repeated
-    monkeypatch.setattr(ParquetFile, "_repeated", lambda *arguments: coded.append(repeated(*arguments)) or coded[-1])
+    repeated = ParquetFile._dictionary_columns
+    monkeypatch.setattr(
+        ParquetFile, "_dictionary_columns", lambda *arguments: coded.append(repeated(*arguments)) or coded[-1]
+    )
     mr.read_parquet("x.parquet").select("few", "many", "n").write_jsonl("x.jsonl", single=True, executor=mr.Inline())
     assert [json.loads(line) for line in (folder / "x.jsonl").read_text().splitlines()] == rows
     assert {name for names in coded for name in names} == ({"few"} if dictionary else set())

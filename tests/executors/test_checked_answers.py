@@ -4,7 +4,7 @@ import os
 
 from mrcore.engine.skipped_rows import SkippedRow, SkipReport
 from mrcore.engine.spec import TaskResult
-from mrcore.executors.checked_answers import answer_of
+from mrcore.executors.checked_answers import comparable_result
 
 
 def answer(folder, memory):
@@ -14,7 +14,7 @@ def answer(folder, memory):
     row = SkippedRow(read, 3, 3, -1, "row", "", "why", b"")
     report = SkipReport((row,), read, b"/input/a.csv", 9)
     result = TaskResult(0, output, 9, 4, 2, 1, check="00" * 8, memory=memory, passes=memory, left_out=report)
-    told = answer_of(result, folder)
+    told = comparable_result(result, folder)
     return told.left_out, told.memory, told.passes, told.bytes_out
 
 

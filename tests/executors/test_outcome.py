@@ -14,7 +14,7 @@ from mrcore.base.ids import AttemptId, FailureClass, LossReason
 from mrcore.engine.operators.program import Program
 from mrcore.engine.spec import RunSource, Span, TaskResult, encode_spec
 from mrcore.engine.task import run_task
-from mrcore.executors.attempt_runner import Runner, class_of
+from mrcore.executors.attempt_runner import Runner, classify_failure
 from mrcore.storage.intermediate.work_files import remove_output
 from mrcore.storage.outputs.partfile import file_check
 from mrcore.wire.cluster_fields import TEXT_MAX, InputFile, RecordPosition
@@ -229,4 +229,4 @@ def of_record(error):
     ],
 )
 def test_the_class_of_an_error_says_whether_to_try_again(error, kind):
-    assert class_of(error) is kind
+    assert classify_failure(error) is kind

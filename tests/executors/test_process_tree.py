@@ -6,7 +6,7 @@ import sys
 import time
 
 from mrcore.executors import process_tree
-from mrcore.executors.process_tree import below, kill_below
+from mrcore.executors.process_tree import live_descendants, kill_descendants
 
 START = "sleep 30 & (sleep 30 & exec sleep 30) & wait"
 
@@ -15,7 +15,7 @@ def started(count=4):
     """A shell with programs below it, three of them sleeping."""
     child = subprocess.Popen(["sh", "-c", START])
     end = time.monotonic() + 20
-    while len(below(child.pid)) < count - 1:
+    while len(live_descendants(child.pid)) < count - 1:
         assert time.monotonic() < end
         time.sleep(0.005)
     return child
@@ -23,11 +23,11 @@ def started(count=4):
 
 def test_all_descendants_are_killed_except_the_spared_ones():
     with started() as child:
-        spared = below(child.pid)[0]
-        kill_below(child.pid, {spared})
-        assert below(child.pid) == [spared]
-        kill_below(child.pid)
-        assert below(child.pid) == []
+        spared = live_descendants(child.pid)[0]
+        kill_descendants(child.pid, {spared})
+        assert live_descendants(child.pid) == [spared]
+        kill_descendants(child.pid)
+        assert live_descendants(child.pid) == []
         child.kill()
 
 
@@ -52,6 +52,6 @@ def test_signalling_an_exited_process_is_not_an_error():
 def test_no_process_is_killed_if_children_cannot_be_listed(monkeypatch):
     monkeypatch.setattr(process_tree.resources, "children", lambda pid: [])
     with subprocess.Popen(["sleep", "30"]) as child:
-        kill_below(os.getpid())
+        kill_descendants(os.getpid())
         assert child.poll() is None
         child.kill()

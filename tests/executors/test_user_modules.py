@@ -52,4 +52,4 @@ def test_a_user_module_below_the_python_prefix_does_not_count_as_installed(modul
 def test_installed_modules_are_left_out(module):
     modules = UserModules()
     modules.note()
-    assert not {os.__file__, pytest.__file__} & set(modules._written)
+    assert not {os.__file__, pytest.__file__} & set(modules._mtimes_ns)

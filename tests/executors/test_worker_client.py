@@ -320,4 +320,4 @@ def test_a_new_process_takes_the_place_of_one_whose_modules_were_edited(boss, fo
     os.utime(module, (1, 1))
     process.attach(Attach(folder, folder, TOKEN, "w8", 1, MEMORY, None, 1, b"", os.getcwdb()))
     wait_for_end(process)
-    assert process.how_it_ended().startswith("exit status 0")
+    assert process.describe_exit().startswith("exit status 0")

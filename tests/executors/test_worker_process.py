@@ -70,7 +70,7 @@ def test_a_worker_exits_when_its_parent_closes_the_socket(process):
     wait(lambda: is_ready(process))
     process.control.close()
     wait(lambda: not process.is_alive())
-    assert process.how_it_ended().startswith("exit status 0")
+    assert process.describe_exit().startswith("exit status 0")
 
 
 @pytest.mark.parametrize(
@@ -88,7 +88,7 @@ def test_a_worker_exit_is_detected_and_explained(process, number, said):
     assert select.select([process.control], [], [], 10)[0]
     assert process.control.recv(1) == b""
     wait(lambda: not process.is_alive())
-    assert process.how_it_ended() == said
+    assert process.describe_exit() == said
 
 
 @pytest.mark.sampled(4)

@@ -28,10 +28,10 @@ def test_the_oldest_zombie_children_are_reaped_beyond_a_limit(monkeypatch):
                 os._exit(7)
             os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
             pids.append(pid)
-        worker_shutdown.let_dead_go()
+        worker_shutdown.reap_old_zombies()
         left = worker_shutdown.resources.children(os.getpid())
         ends = [os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) for pid in left]
-        worker_shutdown.let_dead_go()
+        worker_shutdown.reap_old_zombies()
         return left == pids[-3:] and ends == [7, 7, 7]
 
     assert in_a_process_without_children(scenario)

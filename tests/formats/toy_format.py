@@ -36,7 +36,7 @@ class ToyFile(TableFile):
 
     def _frame_at(self, start):
         size = int.from_bytes(os.pread(self._fd, 4, start), "little")
-        return self._try(lambda: json.loads(os.pread(self._fd, size, start + 4))), start + 4 + size
+        return self._call_checked(lambda: json.loads(os.pread(self._fd, size, start + 4))), start + 4 + size
 
     @property
     def row_groups(self):

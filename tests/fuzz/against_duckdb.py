@@ -110,7 +110,9 @@ class Comparison:
             mock.patch.object(broadcast_joins, "BROADCAST_BYTES", rng.choice([0, broadcast_joins.BROADCAST_BYTES])),
             mock.patch.object(table_steps, "PRIVATE_BYTES", rng.choice([-1, table_steps.PRIVATE_BYTES])),
             mock.patch.object(table_steps, "TABLE_BYTES", rng.choice([0, 1000, *[table_steps.TABLE_BYTES] * 3])),
-            mock.patch.object(build_sides, "MOST", 1.0 if self.is_rewritten else build_sides.MOST),
+            mock.patch.object(
+                build_sides, "BUILD_SELECTIVITY_MAX", 1.0 if self.is_rewritten else build_sides.BUILD_SELECTIVITY_MAX
+            ),
             mock.patch.object(loop_inputs, "INPUT_BYTES_MIN", 0),
             mock.patch.object(join_order, "INPUT_BYTES_MIN", 0),
             mock.patch.object(GroupDistributor, "begin", _begin if self.seed % 3 else _begin_bypassing),

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from mrcore.errors import InputError, MrcoreError
-from mrcore.net.certificates import NAME, given_certificate, own_certificate
+from mrcore.net.certificates import NAME, load_certificate, own_certificate
 
 
 @pytest.fixture
@@ -54,15 +54,15 @@ def test_a_given_key_must_match_its_certificate_and_be_private(tmp_path):
     chain = tmp_path / "chain.pem"
     other = (tmp_path / "b" / os.fsdecode(NAME)).read_text()
     chain.write_text("-----BEGIN CERTIFICATE" + certificate + other[other.index("-----BEGIN CERTIFICATE") :])
-    assert given_certificate(os.fsencode(chain), first_key).binding == first.binding
+    assert load_certificate(os.fsencode(chain), first_key).binding == first.binding
     with pytest.raises(InputError, match=r"cannot use certificate and key: .*chain\.pem and .*matching pair"):
-        given_certificate(os.fsencode(chain), second_key)
+        load_certificate(os.fsencode(chain), second_key)
     os.chmod(first_key, 0o644)
     with pytest.raises(InputError, match="secret file is accessible to other users"):
         own_certificate(os.fsencode(tmp_path / "a"))
     (tmp_path / "key").write_text(key)
     (tmp_path / "key").chmod(0o600)
     with pytest.raises(InputError, match="no certificate: "):
-        given_certificate(os.fsencode(tmp_path / "key"), os.fsencode(tmp_path / "key"))
+        load_certificate(os.fsencode(tmp_path / "key"), os.fsencode(tmp_path / "key"))
     with pytest.raises(InputError, match="cannot read: "):
-        given_certificate(b"/nowhere", second_key)
+        load_certificate(b"/nowhere", second_key)

@@ -58,7 +58,7 @@ def check_large(loop, sender, receiver):
         while mask & select.POLLIN and (data := receiver.receive()):
             heard.extend(data)
 
-    loop.watch(sender.fd, select.POLLIN, lambda mask: sender.go_on())
+    loop.watch(sender.fd, select.POLLIN, lambda mask: sender.on_writable())
     loop.watch(receiver.fd, select.POLLIN, hear)
     sender.send(LARGE)
     sender.send(b"end")

@@ -38,7 +38,7 @@ class Ends:
         data = bytearray()
         while len(data) < size and (piece := self.far.recv(1 << 16)):
             data += piece
-            self.connection.go_on()
+            self.connection.on_writable()
         return bytes(data)
 
 
@@ -107,5 +107,5 @@ def test_a_peer_that_reads_nothing_is_dropped(ends, monkeypatch):
 def test_the_death_of_the_peer_ends_the_stream(ends):
     ends.connection.send(LARGE)
     ends.far.close()
-    ends.connection.go_on()
+    ends.connection.on_writable()
     assert ends.hear() == b""

@@ -48,10 +48,10 @@ def test_a_process_that_is_killed_ends_its_connection_in_order(listening):
 
 
 def test_a_reset_is_never_taken_for_an_orderly_close(listening):
-    for notices in (lambda connection: None, lambda connection: connection.go_on()):
+    for notices in (lambda connection: None, lambda connection: connection.on_writable()):
         far = socket.create_connection(listening.getsockname())
         connection = accept(listening)
-        while not connection._sealed:  # until the system takes no more
+        while not connection._wire_bytes:  # until the system takes no more
             connection.send(bytes(1 << 20))
         far.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
         far.close()
@@ -103,7 +103,7 @@ def test_input_on_a_closing_connection_does_not_wake_the_loop(listening):
     with socket.create_connection(listening.getsockname()) as far:
         connection = accept(listening)
         connection._watch = watched.__setitem__
-        while not connection._sealed:
+        while not connection._wire_bytes:
             connection.send(bytes(1 << 20))
         connection.close()
         far.sendall(b"?")

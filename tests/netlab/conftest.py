@@ -119,7 +119,7 @@ class Centre(Ground):
 
         def take(connection: PeerConnection, mask: int) -> None:
             if mask & select.POLLOUT:
-                connection.go_on()
+                connection.on_writable()
             while data := connection.receive():
                 heard[connection] += data
             if data == b"":
@@ -127,7 +127,7 @@ class Centre(Ground):
 
         for connection in connections:
             self.loop.watch(connection.fd, select.POLLIN, functools.partial(take, connection))
-            connection.go_on()
+            connection.on_writable()
         return heard
 
 

@@ -18,7 +18,7 @@ from mrcore.net.port_tls import dialler_context
 from mrcore.transfer import fetcher as fetcher_module
 from mrcore.transfer.fetch_events import Action, Event, HolderBusy, Input, Place
 from mrcore.transfer.fetcher import Fetched, Fetcher
-from mrcore.transfer.fetching import Fetching
+from mrcore.transfer.fetching import FetchPolicy
 from mrcore.wire.fetch_messages import WHOLE
 
 JOB = "tail"
@@ -27,7 +27,7 @@ FILE_BYTES = 1000
 WAVE_S = 0.05
 
 
-class Counting(Fetching):
+class Counting(FetchPolicy):
     """Counts requests that met a queue."""
 
     busy = 0
@@ -61,7 +61,7 @@ def main(hedge: str, waves: str, *holders: str) -> None:
             took.append(at - asked[one.input.name])
         return took
 
-    vars(fetcher_module)["Fetching"] = Counting
+    vars(fetcher_module)["FetchPolicy"] = Counting
     with Fetcher(
         folder, JOB, KEY, lambda one: news.put((time.monotonic(), one)), tls=dialler_context(), hedge=hedge == "on"
     ) as fetcher:

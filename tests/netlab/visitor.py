@@ -14,7 +14,7 @@ from poll_loop import PollLoop
 from mrcore.errors import MrcoreError
 from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses, resolve
 from mrcore.net.dialler import Dialler, dialler_greeting
-from mrcore.net.greeting import Known
+from mrcore.net.greeting import AuthenticatedConnection
 from mrcore.net.tokens import TokenSource
 from mrcore.wire.greetings import Role
 
@@ -22,7 +22,7 @@ from mrcore.wire.greetings import Role
 def visit(address: str, token_file: str, name: str) -> None:
     """Connects, and answers for ever."""
     loop = PollLoop()
-    known = list[Known]()
+    known = list[AuthenticatedConnection]()
     errors = list[MrcoreError]()
     endpoints = resolve(parse_addresses(address, COORDINATOR_PORT)[0])
     begin = dialler_greeting(Role.WORKER, name, TokenSource(os.fsencode(token_file)))
@@ -37,7 +37,7 @@ def visit(address: str, token_file: str, name: str) -> None:
 
     def answer(mask: int) -> None:
         if mask & select.POLLOUT:
-            connection.go_on()
+            connection.on_writable()
         while data := connection.receive():
             connection.send(data)
 

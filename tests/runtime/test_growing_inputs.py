@@ -10,7 +10,7 @@ from log_writer import held_by_writer
 from native_verbs import counts, run_verb
 
 import mrcore as mr
-from mrcore.distributed.sent_tasks import SentInput, state_here
+from mrcore.distributed.sent_tasks import SentInput, local_input_state
 from mrcore.errors import InputError
 from mrcore.executors.job_events import AttemptEnded, Planned
 from mrcore.formats.discovery import growing
@@ -182,6 +182,6 @@ def test_a_remote_worker_accepts_a_grown_file_but_not_a_different_one(tmp_path):
         checksum = prefix_checksum(file.fileno(), 4, SAMPLED_BYTES)
     sent = SentInput(b"in", os.fsencode(path), 4, path.stat().st_mtime_ns, checksum=checksum)
     append(path, b"new\n")
-    assert state_here(sent).size == 4
+    assert local_input_state(sent).size == 4
     path.write_bytes(b"its own\n")
-    assert state_here(sent) is None
+    assert local_input_state(sent) is None

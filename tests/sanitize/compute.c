@@ -126,9 +126,10 @@ static void check_codes(const mr_vector *vector, dice *dice, size_t rows, uint32
                            column_of(MR_TYPE_STRING, entries), column_of(MR_TYPE_INT, entries + 1)};
     uint8_t *letters = exact("aaaaaaaa", 8);
     uint32_t *codes = fresh(rows * sizeof *codes), *original = fresh(rows * sizeof *codes);
-    mr_room room[3] = {{columns[0].numbers, columns[0].strings, columns[0].null, codes},
-                       {0},
-                       {columns[2].numbers, columns[2].strings, columns[2].null, fresh(rows * sizeof *codes)}};
+    mr_column_buffers room[3] = {
+        {columns[0].numbers, columns[0].strings, columns[0].null, codes},
+        {0},
+        {columns[2].numbers, columns[2].strings, columns[2].null, fresh(rows * sizeof *codes)}};
     mr_dictionary dictionary = {1, entries, NULL, columns[3].strings};
     mr_step_cache cache = {.room = {.numbers = columns[4].numbers, .null = columns[4].null}};
     for (size_t i = 0; i < entries; i++)

@@ -190,7 +190,7 @@ static void code_round(dice *dice)
     }
     mr_word_code code;
     uint32_t codes[WORDS];
-    mr_word_code_make(&code, words, 1 + roll(dice, WORDS));
+    mr_word_code_build(&code, words, 1 + roll(dice, WORDS));
     for (size_t i = 0; i < WORDS; i++) {
         codes[i] = mr_word_code_of(&code, &words[i]);
         CHECK(!(codes[i] >> MR_WORD_CODE_BITS));

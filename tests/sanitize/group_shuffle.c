@@ -127,7 +127,7 @@ static void check_groups(dice *dice, const mr_column *columns, size_t rows, mr_b
                         {MR_STATE_MAX, MR_TYPE_BINARY, 3, 3, 0, 0, 0},
                         {MR_STATE_TOP, MR_TYPE_BINARY, 3, 3, 2, 0, 0}};
     mr_states states = {.state = state, .count = 6};
-    mr_states_place(&states);
+    mr_states_compute_layout(&states);
     const mr_grouping_table table = {.by = by, .by_count = 2, .states = &states};
     mr_group_records records = {.text = fresh(1), .room = 1};
     for (size_t next = 0; next < rows;) {

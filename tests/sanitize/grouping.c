@@ -165,7 +165,7 @@ static void check_case(dice *dice, mr_column *columns)
     }
     mr_state state[16];
     mr_states states = {state, choose_states(dice, columns, state), 0, 0, 1};
-    mr_states_place(&states);
+    mr_states_compute_layout(&states);
     uint32_t numbers[MR_BATCH], ids[MR_BATCH];
     size_t words = roll(dice, 3) ? 1 << 21 : 1 << 15;
     uint64_t *memory = fresh(words * sizeof *memory);

@@ -40,7 +40,7 @@ static uint8_t *random_line(dice *dice, size_t size)
 
 static uint8_t *key_of(const mr_line_order *order, const uint8_t *line, size_t len, size_t *size)
 {
-    size_t room = mr_line_key_room(order, line, len);
+    size_t room = mr_line_key_tight_bound(order, line, len);
     uint8_t *key = fresh(room);
     CHECK(room <= mr_line_key_bound(order, len));
     CHECK(mr_line_key_bound(order, len) <= mr_line_key_bound(order, len + 1));

@@ -228,7 +228,7 @@ static void take(sorter *sorter, const mr_table *table)
 {
     mr_table_cursor cursor = {0};
     uint32_t want = 0;
-    while (mr_radix_take(&sorter->radix, table, sorter->document, &cursor, &want) == MR_NEED_ROOM) {
+    while (mr_radix_add_table(&sorter->radix, table, sorter->document, &cursor, &want) == MR_NEED_ROOM) {
         CHECK(want);
         if (want > sorter->radix.chunks) {
             spill(sorter, 1);

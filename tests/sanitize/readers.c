@@ -198,7 +198,7 @@ static void check_documents(const uint8_t *text, size_t len, size_t cut)
     for (int is_outline = 0; is_outline < 2; is_outline++) {
         uint64_t sums[2] = {0};
         for (int pieces = 0; pieces < 2; pieces++) {
-            mr_json_place place = {0};
+            mr_json_scan_state place = {0};
             for (size_t at = 0, size = pieces ? cut : len; at < len; at += size, size = len - at) {
                 uint8_t *out = fresh(is_outline ? size : 2 * size);
                 size_t made = is_outline ? mr_json_outline(&place, text + at, size, 2, out)

@@ -34,9 +34,9 @@ static void check_batch(dice *dice, mr_seen *seen, const mr_seen *older, const m
     mr_seen_hash(&column, &by, 1, (mr_hash128){1, 2}, taken, rows, ids);
     if (older)
         mr_seen_fetch(seen, older, known, ids, rows);
-    found = mr_seen_take(seen, ids, rows, taken, times, marks, &changed, &late);
+    found = mr_seen_deduplicate(seen, ids, rows, taken, times, marks, &changed, &late);
     CHECK(found == wanted && late == old && changed <= rows - old && !memcmp(taken, kept, found * 4));
-    mr_seen_forget(seen, now, roll(dice, 200));
+    mr_seen_expire(seen, now, roll(dice, 200));
     free(numbers);
     free(times);
     free(marks);
@@ -56,14 +56,14 @@ void check_seen(void)
         list.time[i] = MR_TIME_NONE;
     for (int64_t round = 0; round < ROUNDS; round++) {
         if (round == ROUNDS / 2) { /* the table is put away, and a new one begins */
-            CHECK(mr_seen_know(&seen, &known) > round / 3 - 25);
+            CHECK(mr_seen_fill_bloom(&seen, &known) > round / 3 - 25);
             older = seen;
             seen = (mr_seen){fresh_slots(sizeof(mr_seen_id) << SLOTS_BITS), SLOTS_BITS, 0, 0, 25};
         }
         check_batch(&dice, &seen, older.slots == seen.slots ? 0 : &older, &known, &list, round / 3);
         CHECK(seen.used <= IDS);
     }
-    mr_seen_forget(&seen, 1000, 1 << SLOTS_BITS);
+    mr_seen_expire(&seen, 1000, 1 << SLOTS_BITS);
     CHECK(!seen.used);
     free(seen.slots);
     free(older.slots);

@@ -152,7 +152,7 @@ void check_sessions(void)
     dice dice = {1022};
     mr_state rows = {.kind = MR_STATE_ROWS};
     mr_states states = {.state = &rows, .count = 1};
-    mr_states_place(&states);
+    mr_states_compute_layout(&states);
     uint64_t *row = fresh(states.words * 8), *limbs = fresh(states.limbs * 8);
     mr_state_folder folder = {&states, row, limbs};
     for (unsigned round = 0; round < 20000; round++)

@@ -53,7 +53,7 @@ static void check_days(dice *dice)
         marks[i] = roll(dice, 120) - 60;
     }
     mr_days days = {bounds, count, (int64_t)roll(dice, 9)};
-    mr_windows_at at = {0};
+    mr_windows_cursor at = {0};
     for (size_t late = 0, seen = 0; at.row < rows; at.row++) { /* a row that no window has is left out */
         size_t found = mr_days_run(&days, times, marks, rows, &at, taken, starts, ends);
         for (size_t i = 0; i < found; i++)
@@ -78,7 +78,7 @@ static void check_together(mr_windows windows, const uint64_t *times, const uint
 {
     uint32_t *row = fresh(rows * sizeof *row), taken[MR_BATCH];
     uint64_t *first = fresh(rows * sizeof *first), *last = fresh(rows * sizeof *last), starts[MR_BATCH], ends[MR_BATCH];
-    mr_windows_at apart = {0}, together = {0};
+    mr_windows_cursor apart = {0}, together = {0};
     windows.together = 1;
     const size_t count = mr_windows_run(&windows, times, watermarks, rows, &together, row, first, last);
     windows.together = 0;
@@ -112,7 +112,7 @@ void check_windows(void)
         check_together(windows, times, watermarks, rows);
         uint32_t *taken = fresh(MR_BATCH * 4);
         uint64_t *starts = fresh(MR_BATCH * 8), *ends = fresh(MR_BATCH * 8);
-        mr_windows_at at = {0};
+        mr_windows_cursor at = {0};
         while ((found = mr_windows_run(&windows, times, watermarks, rows, &at, taken, starts, ends))) {
             for (size_t i = 0; i < found; i++) {
                 int64_t time = (int64_t)times[taken[i]], mark = (int64_t)watermarks[taken[i]];

@@ -49,12 +49,12 @@ def test_a_failed_task_is_tried_again_when_it_may_be_and_not_later(told):
     told.worker("v")
     told.submit(StageSpec(1), backoff_ns=S // 5, attempts_max=3)
     (attempt,) = told.running
-    assert told.scheduler.quiet_s(told.now_ns, 0.25) == 0.25
+    assert told.scheduler.next_retry_delay_s(told.now_ns, 0.25) == 0.25
     start = told.running[attempt]
     told.tell(of.AttemptFailed(start.worker, start.generation, attempt, FailureClass.LOST_WORKER, "it died"))
-    quiet_s = told.scheduler.quiet_s(told.now_ns, 0.25)
+    quiet_s = told.scheduler.next_retry_delay_s(told.now_ns, 0.25)
     assert quiet_s == 0.2
     told.now_ns += int(quiet_s * S)
-    assert told.scheduler.quiet_s(told.now_ns, 0.25) == 0
+    assert told.scheduler.next_retry_delay_s(told.now_ns, 0.25) == 0
     told.tell(of.TimePassed())
     assert [task for _, *task in told.placed()] == [[0, 0]]

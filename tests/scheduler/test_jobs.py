@@ -170,7 +170,7 @@ def test_a_job_that_has_ended_is_remembered_without_what_was_known_of_each_task(
 
 
 def test_a_stage_of_many_tasks_may_have_fewer_counters_and_none_is_made_beyond_that(told, monkeypatch):
-    monkeypatch.setattr(scheduler, "COUNTERS_LEAST", 2)
+    monkeypatch.setattr(scheduler, "COUNTERS_GUARANTEED", 2)
     monkeypatch.setattr(scheduler, "COLUMNS_MAX", 9)
     told.submit(StageSpec(3))  # 5 counters
     told.worker("w")

@@ -124,7 +124,7 @@ def test_a_thousand_idle_workers_are_not_asked_one_by_one_for_what_fits_none(tol
         told.submit(StageSpec(1, memory_bytes=11), StageSpec(1, (0,)), job=f"large{number}")
         told.submit(StageSpec(1), StageSpec(1, (0,)), job=f"running{number}")
     asked = Counter()
-    for name in ("_start_of", "fits"):
+    for name in ("_start_task_of_job", "fits"):
         real = getattr(placement, name)
 
         def count(*given, name=name, real=real, **more):
@@ -133,7 +133,9 @@ def test_a_thousand_idle_workers_are_not_asked_one_by_one_for_what_fits_none(tol
 
         monkeypatch.setattr(placement, name, count)
     told.wait(1)
-    assert asked["_start_of"] == 20 and asked["fits"] == 40, "one worker, for all alike, and only for open stages"
+    assert asked["_start_task_of_job"] == 20 and asked["fits"] == 40, (
+        "one worker, for all alike, and only for open stages"
+    )
 
 
 def test_a_task_awaiting_inputs_takes_capacity_that_no_upstream_task_can_use(told):

@@ -35,7 +35,7 @@ def table_of(record, now_s=None):
     table = AttemptTable(record)
     while table.read < 1:
         table.read_more()
-    table.settle(now_s)
+    table.update_open_attempts(now_s)
     return table
 
 

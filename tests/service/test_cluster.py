@@ -24,7 +24,7 @@ QUICK = "from mrcore.service import cluster_watch\ncluster_watch.EVERY_S = 0.2"
 
 @pytest.fixture
 def cluster(tmp_path, monkeypatch):
-    monkeypatch.setattr("mrcore.distributed.coordinator.step_waits.PATIENCE_S", 0.0)
+    monkeypatch.setattr("mrcore.distributed.coordinator.step_waits.STALL_REPORT_DELAY_S", 0.0)
     (tmp_path / "cluster").mkdir()
     with contextlib.closing(SmallCluster(tmp_path / "cluster", 0, has_hosts=True)) as made:
         made.options = "--coordinator", made.server.addresses[0], "--token-file", str(tmp_path / "cluster/token")
@@ -95,7 +95,7 @@ def test_jobs_wait_for_a_worker_are_cancelled_and_give_the_same_bytes(cluster, s
 
 @pytest.mark.slow
 def test_an_unreachable_cluster_is_an_error_and_is_polled_only_on_demand(cluster, start):
-    service = start(*cluster.options, code=f"{QUICK}\ncluster_watch.IDLE_S = cluster_watch.PATIENCE_S = 1")
+    service = start(*cluster.options, code=f"{QUICK}\ncluster_watch.IDLE_S = cluster_watch.COORDINATOR_TIMEOUT_S = 1")
     assert not watchers(service)
     cluster.server.close()
     try:

@@ -23,7 +23,7 @@ def test_the_number_of_waiting_commands_is_limited(monkeypatch):
 def test_the_end_of_a_process_is_noticed_on_a_kernel_without_pidfds(monkeypatch):
     async def status():
         ended = asyncio.get_running_loop().create_future()
-        commands.start_apart(["-c", "raise SystemExit(int(input()))"], b"7", "/", ended.set_result)
+        commands.start_detached(["-c", "raise SystemExit(int(input()))"], b"7", "/", ended.set_result)
         return await ended
 
     monkeypatch.setattr(commands, "pidfd_open", lambda pid: -1)

@@ -63,8 +63,8 @@ def test_a_kill_ends_no_job_and_the_next_service_finds_them_all(start):
 
 @pytest.mark.slow
 def test_a_job_for_which_two_processes_were_started_runs_once(start):
-    twice = "import mrcore.service.job_watch as w; once = w.start_apart\n"
-    service = start(code=f"{twice}w.start_apart = lambda *them: [once(*them[:3], lambda status: 0), once(*them)][1]")
+    twice = "import mrcore.service.job_watch as w; once = w.start_detached\n"
+    service = start(code=f"{twice}w.start_detached = lambda *them: [once(*them[:3], lambda status: 0), once(*them)][1]")
     identity = service.ended(service.submit(**service.held_job("twice", ["a"])))["id"]
     wait_for(lambda: os.listdir(service.state / "jobs") == [identity])
     assert service.marks("twice", "runs") == [""] and service.marks("twice", "records") == ["a"]
@@ -72,8 +72,8 @@ def test_a_job_for_which_two_processes_were_started_runs_once(start):
 
 def test_a_job_that_is_cancelled_while_its_process_starts_ends_once_and_loses_that_process(start, tmp_path):
     never = f"import os, time; os.mkdir(f'{tmp_path}/pid-{{os.getpid()}}'); time.sleep(1e6)"
-    slow = "import mrcore.service.job_watch as w; real = w.start_apart\n"
-    service = start(code=f"{slow}w.start_apart = lambda words, *rest: real(['-c', {never!r}], *rest)")
+    slow = "import mrcore.service.job_watch as w; real = w.start_detached\n"
+    service = start(code=f"{slow}w.start_detached = lambda words, *rest: real(['-c', {never!r}], *rest)")
     identity = service.submit()
     (mark,) = wait_for(lambda: list(tmp_path.glob("pid-*")))
     assert service.ask("POST", f"jobs/{identity}/cancel").json["state"] == "cancelled"

@@ -11,7 +11,7 @@ from tests.conftest import Done
 QUICK_LEASE = """\
 import mrcore as mr
 from mrcore.storage.stores import lease
-lease.RENEW_S, lease.EXPIRY_S, lease._LOOK_S = 600, 0.02, 0.01
+lease.RENEW_S, lease.EXPIRY_S, lease._POLL_S = 600, 0.02, 0.01
 
 def job(inputs):
     return mr.read_csv(inputs)

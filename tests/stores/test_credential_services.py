@@ -54,7 +54,7 @@ class Service(BaseHTTPRequestHandler):
 @pytest.fixture(params=["container", "instance", "web identity"])
 def service(request, monkeypatch, tmp_path):
     monkeypatch.setattr("botocore.utils.ContainerMetadataFetcher.SLEEP_TIME", 0)
-    monkeypatch.setattr(aws_credentials, "ASK_S", 0)
+    monkeypatch.setattr(aws_credentials, "REFRESH_INTERVAL_MIN_S", 0)
     monkeypatch.setattr(retries, "FIRST_PAUSE_S", 0.001)
     (tmp_path / "token").write_text("a token")
     with serving(Service) as server:

@@ -154,7 +154,7 @@ job("given")
 
 RENEWED = """
 from mrcore.storage.stores import access, aws_credentials
-aws_credentials.ASK_S = access.STALE_S = 0
+aws_credentials.REFRESH_INTERVAL_MIN_S = access.STALE_S = 0
 def expire(line):
     {expire}
     return line

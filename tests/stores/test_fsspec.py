@@ -192,7 +192,7 @@ def test_the_hub_is_read_at_the_commit_of_the_listing(monkeypatch):
     (one,) = access.list_folder("hf://datasets/me/data/", deep=True)
     branch.append("2" * 40)
     assert (refusals, access.head(one.url), access.read_range(one, 1, 3)) == ([], one, b"ld")
-    with hub_commits.one_commit():  # however long a job takes
+    with hub_commits.commits_pinned():  # however long a job takes
         monkeypatch.setattr(hub_commits, "PIN_S", 0)
         assert access.head(one.url) == one
     assert access.read_small(access.head(one.url), 100) == b"new text\n"

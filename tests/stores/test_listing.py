@@ -170,7 +170,7 @@ def test_an_unfinished_output_is_refused(memory, pattern):
 def test_a_long_listing_gives_a_note(memory, monkeypatch):
     told = threading.Event()
     notes = []
-    monkeypatch.setattr(access, "TELL_S", 0.001)
+    monkeypatch.setattr(access, "LISTING_NOTICE_S", 0.001)
     monkeypatch.setattr(access, "note", lambda text: (notes.append(text), told.set()))
     monkeypatch.setattr(Memory, "list", lambda *_: [ObjectInfo("t/x", 0, "1")] * told.wait(10))
     assert len(access.list_folder("mem://b/t/", deep=False)) == 1

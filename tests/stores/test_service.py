@@ -6,7 +6,7 @@ import pathlib
 import pytest
 
 import mrcore as mr
-from mrcore.service.allowed import Allowed, allowed_prefix
+from mrcore.service.allowed import AllowedPaths, allowed_prefix
 from mrcore.service.refusal import Refusal
 from tests.service.running_service import COUNTS, TEXT, RunningService, wait_for
 from tests.stores.servers import SECRET
@@ -26,7 +26,7 @@ ROOTS = ["s3://b/team", "abfss://c@ours.dfs.core.windows.net/d", "https://files.
     ],
 )
 def test_a_url_under_a_prefix_gets_its_scheme(given, url):
-    assert Allowed(ROOTS).resolve(given) == (url or given)
+    assert AllowedPaths(ROOTS).resolve(given) == (url or given)
 
 
 @pytest.mark.parametrize(
@@ -78,14 +78,14 @@ def test_a_url_under_a_prefix_gets_its_scheme(given, url):
 )
 def test_other_urls_are_refused_without_their_secrets(given, status):
     with pytest.raises(Refusal) as caught:
-        Allowed(ROOTS).resolve(given)
+        AllowedPaths(ROOTS).resolve(given)
     assert caught.value.problem.status == status and "hidden" not in caught.value.problem.detail
 
 
 @pytest.mark.parametrize("given", ["s3://b/team", "s3a://b/team/"])
 def test_a_prefix_itself_is_no_output(given):
     with pytest.raises(Refusal, match="not allowed as output"):
-        Allowed(ROOTS).resolve_output(given)
+        AllowedPaths(ROOTS).resolve_output(given)
 
 
 @pytest.mark.parametrize("given", ["s3://", "https://", "hdfs://", "hdfs:///", "s3://b/x*", "https://h/x?y", "s3://*"])

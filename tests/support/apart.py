@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from mrcore.base.ids import AttemptId
-from mrcore.engine.environment import TaskEnv, name_apart, slice_name
+from mrcore.engine.environment import TaskEnv, worker_copy_name, slice_name
 from mrcore.engine.needs import needs_of, with_inputs
 from mrcore.engine.spec import WHOLE, RunSource, Span, TaskResult, TaskSpec, decode_spec, encode_spec
 from mrcore.executors.base import NOBODY, Step
@@ -131,7 +131,7 @@ class Apart(Inline):
     def _copy_input(self, span: Span, machine: bytes) -> Span:
         if span.is_stream:
             return span
-        target = os.path.join(machine, b"input-" + name_apart(os.path.abspath(span.path)))
+        target = os.path.join(machine, b"input-" + worker_copy_name(os.path.abspath(span.path)))
         if not os.path.exists(target):
             shutil.copyfile(span.path, target)
         return msgspec.structs.replace(span, copy=target, state=None)
@@ -139,7 +139,7 @@ class Apart(Inline):
     def _bring(self, name: bytes, partition: int, machine: bytes) -> None:
         place = self._places.get(os.path.basename(name), self._folder)
         source = os.path.join(place, os.path.basename(name))
-        target = os.path.join(machine, name_apart(name))
+        target = os.path.join(machine, worker_copy_name(name))
         if os.path.basename(name) not in self._places and b"/" in name:
             source = name
         if os.path.exists(target):

@@ -126,7 +126,7 @@ class World:
                 self.journal += map(records.encode_record, step)
                 for record in step:
                     self._check_record(record)
-                self.early.go_on()
+                self.early.mark_durable()
             elif not isinstance(step, do.AppendJournal):
                 self._carry_out(step)
 

@@ -15,7 +15,7 @@ from mrcore.errors import MrcoreError
 from mrcore.net.addresses import Address, parse_addresses, resolve
 from mrcore.net.certificates import Certificate, own_certificate
 from mrcore.net.dialler import Dialler, dialler_greeting
-from mrcore.net.greeting import Exchange, Known
+from mrcore.net.greeting import Exchange, AuthenticatedConnection
 from mrcore.net.listener import Listener, coordinator_greeting
 from mrcore.net.tokens import TokenSource, make_file
 from mrcore.wire.greetings import Role
@@ -38,8 +38,8 @@ class Ground:
         make_file(self.token_file, replace=False)
         self.tokens = TokenSource(self.token_file)
         self.certificate: Certificate = own_certificate(os.fsencode(folder))
-        self.admitted: list[Known] = []
-        self.connected: list[Known] = []
+        self.admitted: list[AuthenticatedConnection] = []
+        self.connected: list[AuthenticatedConnection] = []
         self.errors: list[MrcoreError] = []
         self.notes: list[str] = []
         self._at = at

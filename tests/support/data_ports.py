@@ -19,7 +19,7 @@ from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunWriter
 from mrcore.transfer.fetch_events import Input, Place, ReportLost
 from mrcore.transfer.fetch_ledger import FileState
 from mrcore.transfer.fetcher import Fetched, Fetcher
-from mrcore.transfer.fetching import Fetching
+from mrcore.transfer.fetching import FetchPolicy
 from mrcore.transfer.segment_server import SegmentServer
 
 JOB = "means"
@@ -133,6 +133,6 @@ def _quietly(work: Callable[..., None], *arguments: object) -> None:
         work(*arguments)
 
 
-def is_unsettled(core: Fetching) -> bool:
+def is_unsettled(core: FetchPolicy) -> bool:
     """Whether the policy of fetches has a file that is neither stored nor lost."""
     return any(file.state in (FileState.WAITING, FileState.ASKED) for file in core._files.values())

@@ -165,7 +165,7 @@ def whole_words(flags, patterns, line, is_unicode=False):
     how = {"is_extended": "-E" in flags, "ignores_case": "-i" in flags, "warn": len, "is_unicode": is_unicode}
     trees = [parse(pattern, **how) for pattern in patterns]
     line = os.fsdecode(line) if is_unicode else line
-    words = tree.Concat((tree.NO_WORD_BEFORE, tree.Choice(tuple(trees)), tree.NO_WORD_BEHIND))
+    words = tree.Concat((tree.NO_WORD_BEFORE, tree.Choice(tuple(trees)), tree.NO_WORD_AFTER))
     matches = []
     start = 0
     while start < len(line):

@@ -46,7 +46,7 @@ def kill_in(stage):
     # so that the next run takes over at once
     lease.RENEW_S = 600
     lease.EXPIRY_S = 0.02
-    lease._LOOK_S = 0.01
+    lease._POLL_S = 0.01
 
 
 def main(stage, crawl, model, tokenizer, output, address=None):

@@ -69,7 +69,7 @@ def main(how, count):
     # so that the next run takes over at once
     lease.RENEW_S = 600
     lease.EXPIRY_S = 0.02
-    lease._LOOK_S = 0.01
+    lease._POLL_S = 0.01
     entry()
 
 

@@ -239,7 +239,7 @@ def die_at_the_end(where: str = "before") -> None:
 
     def killed(state: StateFolder, record: Epoch) -> None:
         if record.is_last and where == "before":
-            for written in state._left:
+            for written in state._pending_jobs:
                 written.result()
             os.kill(os.getpid(), signal.SIGKILL)
         append(state, record)
@@ -293,10 +293,10 @@ class Killer:
         pid = start(self.folder, workers=workers, ends=self.ends)
         for _ in range(deaths):
             self._await_epoch(pid)
-            while not (found := process_tree.below(pid)) or not self._kill(self.draw.choice(found)):
+            while not (found := process_tree.live_descendants(pid)) or not self._kill(self.draw.choice(found)):
                 time.sleep(0.001)
         self._await_epoch(pid)
-        found = process_tree.below(pid)
+        found = process_tree.live_descendants(pid)
         self._kill(pid)
         assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == -signal.SIGKILL
         end = time.monotonic() + 10

@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from mrcore.connectors.files.descriptors import Descriptors
-from mrcore.connectors.files.followed import Followed
+from mrcore.connectors.files.descriptors import DescriptorPool
+from mrcore.connectors.files.followed import FileFollower
 from mrcore.connectors.files.identity import Position
 from mrcore.connectors.files.lineage import Lineage
 from mrcore.connectors.files.unseen_logs import first_look
@@ -66,9 +66,9 @@ class LineStream:
     def _start(self) -> None:
         state, marks, count = self._snapshot
         self._marks = dict(marks)
-        self.followed = Followed(self._paths, state=state, first_look=self._first_look, **self._options)
+        self.followed = FileFollower(self._paths, state=state, first_look=self._first_look, **self._options)
         if self._descriptors < 1000:
-            self.followed.files.descriptors = Descriptors(self._descriptors)
+            self.followed.files.descriptors = DescriptorPool(self._descriptors)
         self.lines = self.lines[:count]
         self._found: list[Lineage] = []
         self.open: dict[str, FollowedText] = {}
@@ -81,7 +81,7 @@ class LineStream:
         """Lets time go by, reads all that is there, and returns the new lines."""
         self.now_s += seconds
         before = len(self.lines)
-        self._found += self.followed.look(self.now_s)
+        self._found += self.followed.discover(self.now_s)
         if any(one.name in self._ended for one in self._found):  # a partition has one end in an epoch
             self.note()
         while self._found and len(self.open) < self._open_max:

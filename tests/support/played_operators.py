@@ -42,7 +42,7 @@ def give(entry, program, rows, partition, first):
     """Gives the entry of a program's source those of :data:`COLUMNS` that it reads."""
     names = [column.name for column in program.sources[0].rows.columns]
     places = [list(COLUMNS).index(name) for name in names]
-    entry.turn(str(partition))
+    entry.switch_partition(str(partition))
     for batch in json_batches([[row[at] for at in places] for row in rows], tuple(map(COLUMNS.get, names))):
         entry.take(batch, partition, first)
         first += batch.rows

@@ -144,7 +144,7 @@ def test_memory_does_not_grow_with_the_tasks(monkeypatch, form, outcome):
         monkeypatch.setattr(sampling, limit, 20)
     monkeypatch.setattr(timeline, "OPEN_MAX", 20)
     monkeypatch.setattr("mrcore.telemetry.trace_files.BATCH", 10)
-    monkeypatch.setattr("mrcore.telemetry.otlp_json.KNOWN_MAX", 10)
+    monkeypatch.setattr("mrcore.telemetry.otlp_json.CACHED_ATTRIBUTES_MAX", 10)
     blocks = []
 
     def events():

@@ -8,7 +8,7 @@ import socket
 from apart import Apart
 
 import mrcore as mr
-from mrcore.engine.environment import name_apart
+from mrcore.engine.environment import worker_copy_name
 from mrcore.runtime.job_scope import JobScope
 from mrcore.transfer.fetch_events import Input, Place
 from mrcore.transfer.fetcher import Fetched, Fetcher
@@ -49,7 +49,7 @@ class Fetching(Apart):
         with Fetcher(machine, "job", KEY, news.put) as fetcher:
             _, address = self._servers[place]
             base = os.path.basename(name).decode()
-            target = name_apart(name).decode()
+            target = worker_copy_name(name).decode()
             fetcher.add([Input(base, partition, (Place("w", (address,)),), target=target)])
             assert isinstance(told := news.get(timeout=30), Fetched), told
         self.fetched += 1

@@ -32,8 +32,8 @@ from mrcore.transfer.fetch_events import (
 )
 from mrcore.transfer.fetch_hedges import HEDGES_MAX
 from mrcore.transfer.fetch_sizes import IN_FLIGHT_MAX
-from mrcore.transfer.fetching import Fetching
-from mrcore.wire.fetch_messages import NAMES_MAX, WHOLE, bytes_behind
+from mrcore.transfer.fetching import FetchPolicy
+from mrcore.wire.fetch_messages import NAMES_MAX, WHOLE, answer_body_size
 
 SECOND = 1_000_000_000
 MOODS = (
@@ -68,7 +68,7 @@ class World:
         self.damaged = frozenset(damaged)
         self.rng = random.Random(seed)
         self.in_flight_max = in_flight_max
-        self.core = Fetching(in_flight_max)
+        self.core = FetchPolicy(in_flight_max)
         self.now_ns = SECOND
         self.steps = 0
         self.connections = {}  # number -> [holder, is_open, requests, when it can speak next]
@@ -179,7 +179,7 @@ class World:
             request.began = True
             size = self.sizes[one.name]
             self.written.setdefault(one.key, 0)
-            request.to_come = bytes_behind(size, written, request.left)
+            request.to_come = answer_body_size(size, written, request.left)
             if request.to_come == request.left:
                 del request.inputs[request.place + 1 :]
             self.tell(FileBegan(number, size))
@@ -304,7 +304,7 @@ def test_a_holder_whose_large_packets_get_lost_is_asked_for_small_ones():
 
 
 def test_each_try_takes_the_next_address():
-    core = Fetching()
+    core = FetchPolicy()
     number = 0
     tried = []
     actions = core.handle(InputsAdded((wanted("p0.0.0.1", "a"),)), 0)
@@ -326,7 +326,7 @@ def test_another_holder_is_asked_as_soon_as_the_first_one_fails():
 def test_a_network_that_breaks_again_and_again_gives_a_file_in_the_end():
     world = told(World({"a": "tears"}, {"p0.0.0.1": 80 << 20}), wanted("p0.0.0.1", "a"))
     world.run()
-    assert world.stored and next(world.core._asking._numbers) > 10
+    assert world.stored and next(world.core._scheduler._numbers) > 10
 
 
 def test_a_file_that_breaks_each_connection_does_not_block_the_others():

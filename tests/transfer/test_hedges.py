@@ -23,7 +23,7 @@ from mrcore.transfer.fetch_events import (
     TimePassed,
 )
 from mrcore.transfer.fetch_hedges import Hedges
-from mrcore.transfer.fetching import Fetching
+from mrcore.transfer.fetching import FetchPolicy
 
 MS = 1_000_000
 SLOW_NS = 300 * MS
@@ -44,7 +44,7 @@ class Network:
         self.count = holders
         self.lacking = lacking
         self.hedges = hedges
-        self.core = Fetching(hedges=hedges)
+        self.core = FetchPolicy(hedges=hedges)
         self.now_ns = 0
         # (time, number, connection, event)
         self.number = itertools.count()

@@ -74,8 +74,8 @@ def test_a_name_that_leads_out_of_the_folder_ends_the_connection(name, tmp_path_
         peer.sendall(reader.greeting)
         reader.greet(peer.recv(GREETING_BYTES, socket.MSG_WAITALL))
         payload = msgspec.msgpack.encode(["fetch", JOB, WHOLE, [name], 0, 100])
-        assert reader._seals is not None
-        frame = reader._seals.of_request(KEY, 0, payload) + payload
+        assert reader._macs is not None
+        frame = reader._macs.of_request(KEY, 0, payload) + payload
         peer.sendall(len(frame).to_bytes(4, "little") + frame)
         assert ended(peer)
 
@@ -133,7 +133,7 @@ def test_an_endless_frame_is_refused_by_its_length(port):
 
 @pytest.mark.slow
 def test_a_stalled_reader_is_dropped_and_others_are_asked_to_wait(port, monkeypatch):
-    monkeypatch.setattr(segment_server, "TAKE_S", 0.3)
+    monkeypatch.setattr(segment_server, "SEND_TIMEOUT_S", 0.3)
     large = port.write_run("p0.0.0.1", 4 << 20)
     small = port.write_run("p0.0.1.1")
     del port.server._buffers[1:]  # one stream at a time

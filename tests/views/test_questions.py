@@ -105,7 +105,7 @@ def test_a_top_is_exact_whether_or_not_the_ranking_of_the_batch_part_is_enough(t
 
 
 def test_rows_that_are_no_groups_are_sorted_on_disk_and_may_not_have_a_key_twice(tmp_path, monkeypatch):
-    monkeypatch.setattr(sorting, "HELD_BYTES", 1000)
+    monkeypatch.setattr(sorting, "SORT_BUFFER_BYTES", 1000)
     monkeypatch.setattr(sorting, "RUNS_MAX", 3)
     types = {"day": "date", "sum": "decimal(2)"}
     (tmp_path / "in.csv").write_text("day,sum\n" + "".join(f"{2100 - at}-01-31,{at // 2}.50\n" for at in range(60)))

@@ -22,7 +22,7 @@ from mrcore.wire.fetch_messages import (
     Kind,
     ReaderEnd,
     ServerEnd,
-    bytes_behind,
+    answer_body_size,
 )
 
 KEYS = {"means": b"k" * 32, "sums": b"l" * 32}
@@ -62,7 +62,7 @@ def test_both_ends_know_which_bytes_follow_which_answer(asked, data):
                 break
             kind = Kind.MISSING if size is None else Kind.FILE
             answer = reader.answer(server.answer(request, place, kind, size or 0))
-            behind = 0 if size is None else bytes_behind(size, 0 if place else offset, left)
+            behind = 0 if size is None else answer_body_size(size, 0 if place else offset, left)
             assert answer == (request.number, place, kind, size or 0, behind)
             left -= behind
             if not left:

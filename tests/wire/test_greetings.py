@@ -15,7 +15,7 @@ from mrcore.errors import ProtocolError
 from mrcore.wire.greetings import (
     HANDSHAKE_FRAME_MAX,
     MAGIC,
-    SPOKEN,
+    SUPPORTED_VERSIONS,
     UNBOUND,
     Hello,
     Proof,
@@ -56,13 +56,13 @@ def test_a_refusal_comes_back_as_sent(reason, spoken):
     assert decode_greeting(encode_refusal(Refusal(reason, spoken))) == Refusal(reason, spoken)
 
 
-HELLO = encode_hello(Hello(Role.WORKER, "w", SPOKEN, b"n" * 32))
+HELLO = encode_hello(Hello(Role.WORKER, "w", SUPPORTED_VERSIONS, b"n" * 32))
 PROOF = encode_proof(Proof(b"m" * 32))
-REFUSAL = encode_refusal(Refusal(Reason.ROLE, SPOKEN))
+REFUSAL = encode_refusal(Refusal(Reason.ROLE, SUPPORTED_VERSIONS))
 
 
 def test_the_longest_hello_is_the_largest_frame_before_authentication():
-    assert len(encode_hello(Hello(Role.WORKER, "w" * 64, SPOKEN, b"n" * 32))) == HANDSHAKE_FRAME_MAX
+    assert len(encode_hello(Hello(Role.WORKER, "w" * 64, SUPPORTED_VERSIONS, b"n" * 32))) == HANDSHAKE_FRAME_MAX
 
 
 @each(
@@ -100,7 +100,7 @@ def test_random_bytes_are_a_greeting_or_a_protocol_error(payload):
 
 def test_a_proof_is_the_documented_hmac():
     ours = HELLO
-    theirs = encode_hello(Hello(Role.COORDINATOR, "c", SPOKEN, b"k" * 32))
+    theirs = encode_hello(Hello(Role.COORDINATOR, "c", SUPPORTED_VERSIONS, b"k" * 32))
     key = hmac.new(MAGIC, b"the token", hashlib.sha256).digest()
     sizes = b"\x02" + len(ours).to_bytes(4, "little") + len(theirs).to_bytes(4, "little")
     for binding in (UNBOUND, b"b" * 32):

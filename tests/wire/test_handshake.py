@@ -15,7 +15,7 @@ from mrcore.errors import AuthenticationError, ProtocolError, UsageError
 from mrcore.wire.frames import encode_frame
 from mrcore.wire.greetings import (
     MAGIC,
-    SPOKEN,
+    SUPPORTED_VERSIONS,
     UNBOUND,
     Hello,
     Proof,
@@ -45,12 +45,12 @@ OTHER = dict.fromkeys(Role, Role.COORDINATOR) | {Role.COORDINATOR: Role.WORKER}
 PAGE = Path(__file__).parents[2] / "docs/reference/formats/wire.md"
 
 
-def a_side(role, token=TOKEN, versions=SPOKEN, identity=None, binding=UNBOUND):
+def a_side(role, token=TOKEN, versions=SUPPORTED_VERSIONS, identity=None, binding=UNBOUND):
     name, nonce = SIDES[role]
     return Handshake(role, identity or name, token, nonce, DEADLINE_NS, versions, binding)
 
 
-def hello_of(role, versions=SPOKEN):
+def hello_of(role, versions=SUPPORTED_VERSIONS):
     name, nonce = SIDES[role]
     return encode_hello(Hello(role, name, versions, nonce))
 
@@ -78,8 +78,8 @@ def test_two_sides_with_the_same_token_authenticate_each_other():
     worker, coordinator = converse(a_side(Role.WORKER), a_side(Role.COORDINATOR))
     assert [step.state for step in worker] == [State.GREETED, State.PROVED, State.AUTHENTICATED]
     assert [step.state for step in coordinator] == [State.ACCEPTED, State.CHALLENGED, State.AUTHENTICATED]
-    assert worker[-1].peer == (Role.COORDINATOR, "the-cluster", SPOKEN.newest, False)
-    assert coordinator[-1].peer == (Role.WORKER, "worker-1", SPOKEN.newest, False)
+    assert worker[-1].peer == (Role.COORDINATOR, "the-cluster", SUPPORTED_VERSIONS.newest, False)
+    assert coordinator[-1].peer == (Role.WORKER, "worker-1", SUPPORTED_VERSIONS.newest, False)
     assert [step.peer for step in worker[:-1] + coordinator[:-1]] == [None] * 4
     assert all(step.error is None for step in worker + coordinator)
 
@@ -161,7 +161,7 @@ def cause(machine, role, event):
         Event.VERSIONS_DIFFERED: hello_of(OTHER[role], Versions(Version(9, 0), Version(9, 9))),
         Event.PROOF_HELD: good_proof(OTHER[role]),
         Event.PROOF_FAILED: encode_proof(Proof(b"\0" * 32)),
-        Event.REFUSAL_RECEIVED: encode_refusal(Refusal(Reason.PROOF, SPOKEN)),
+        Event.REFUSAL_RECEIVED: encode_refusal(Refusal(Reason.PROOF, SUPPORTED_VERSIONS)),
         Event.MISPLACED: hello_of(role) if machine.state in (State.CHALLENGED, State.PROVED) else good_proof(role),
         Event.GARBLED: b"\x09 what",
     }
@@ -323,7 +323,7 @@ def test_two_diallers_refuse_each_other():
 def test_an_unknown_refusal_reason_is_reported_by_its_number():
     worker = a_side(Role.WORKER)
     worker.handle_start(0)
-    step = worker.handle_bytes(MAGIC + encode_frame(encode_refusal(Refusal(77, SPOKEN))), 0)
+    step = worker.handle_bytes(MAGIC + encode_frame(encode_refusal(Refusal(77, SUPPORTED_VERSIONS))), 0)
     assert isinstance(step.error, ProtocolError)
     assert "unknown reason 77" in str(step.error)
 
@@ -352,7 +352,7 @@ PARTS = [
             good_proof(Role.WORKER),
             good_proof(Role.COORDINATOR),
             encode_proof(Proof(b"\0" * 32)),
-            encode_refusal(Refusal(1, SPOKEN)),
+            encode_refusal(Refusal(1, SUPPORTED_VERSIONS)),
             b"",
             b"\x01",
         ],

@@ -10,7 +10,7 @@ from mrcore.wire.frames import encode_frame
 from mrcore.wire.greetings import (
     HANDSHAKE_FRAME_MAX,
     MAGIC,
-    SPOKEN,
+    SUPPORTED_VERSIONS,
     UNBOUND,
     Hello,
     Role,
@@ -29,11 +29,11 @@ TOKEN = b"a token of this cluster"
 FRAME = 4 + HANDSHAKE_FRAME_MAX
 
 
-def worker(nonce=b"w", token=TOKEN, versions=SPOKEN, deadline_ns=TIMEOUT_NS, binding=UNBOUND):
+def worker(nonce=b"w", token=TOKEN, versions=SUPPORTED_VERSIONS, deadline_ns=TIMEOUT_NS, binding=UNBOUND):
     return Handshake(Role.WORKER, "worker-1", token, nonce * 32, deadline_ns, versions, binding)
 
 
-def coordinator(nonce=b"c", token=TOKEN, versions=SPOKEN, deadline_ns=TIMEOUT_NS, binding=UNBOUND):
+def coordinator(nonce=b"c", token=TOKEN, versions=SUPPORTED_VERSIONS, deadline_ns=TIMEOUT_NS, binding=UNBOUND):
     return Handshake(Role.COORDINATOR, "cluster", token, nonce * 32, deadline_ns, versions, binding)
 
 

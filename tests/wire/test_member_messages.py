@@ -7,8 +7,8 @@ import pytest
 from each import each
 
 from mrcore.errors import AuthenticationError, ProtocolError
-from mrcore.wire.fetch_messages import BODY_BYTES_MAX, CODEC, Kind, ReaderEnd, ServerEnd, Tell, Told
-from mrcore.wire.member_messages import SpeakingEnd, key_of_members, name_of
+from mrcore.wire.fetch_messages import BODY_BYTES_MAX, CODEC, Kind, ReaderEnd, ServerEnd, Tell, MemberMessage
+from mrcore.wire.member_messages import MemberSender, key_of_members, name_of
 from mrcore.wire.payloads import Codec
 
 KEY = key_of_members(b"secret", b"mrcore-join-a")
@@ -18,7 +18,7 @@ DEADLINE_NS = 100
 
 def meet(keys, bindings=(bytes(32), bytes(32))):
     """Returns both ends after what they say to begin with, and the last step of the one that dials."""
-    speaker = SpeakingEnd(KEY, b"d" * 32, bindings[0], DEADLINE_NS)
+    speaker = MemberSender(KEY, b"d" * 32, bindings[0], DEADLINE_NS)
     listener = ServerEnd(b"l" * 32, keys.get, bindings[1])
     assert list(listener.feed(speaker.handle_start(0).send)) == []
     (told,) = listener.feed(speaker.handle_bytes(listener.greeting, 1).send)
@@ -56,12 +56,12 @@ def test_a_listener_refuses_a_peer_with_another_key(keys):
 def test_a_listener_has_to_prove_itself_too():
     with pytest.raises(AuthenticationError):  # somebody in between, whose certificate is another one
         meet({NAME: KEY}, (bytes(32), b"b" * 32))
-    speaker = SpeakingEnd(KEY, b"d" * 32, bytes(32), DEADLINE_NS)
+    speaker = MemberSender(KEY, b"d" * 32, bytes(32), DEADLINE_NS)
     greeting = ServerEnd(b"l" * 32, {}.get).greeting
     assert speaker.handle_bytes(greeting[:9], 1).send == b""
     assert speaker.handle_bytes(greeting[9:], 1).send
     assert isinstance(speaker.handle_bytes(bytes(41), 1).error, AuthenticationError)
-    assert isinstance(SpeakingEnd(KEY, b"d" * 32, bytes(32), 9).handle_bytes(b"S" * 40, 1).error, ProtocolError)
+    assert isinstance(MemberSender(KEY, b"d" * 32, bytes(32), 9).handle_bytes(b"S" * 40, 1).error, ProtocolError)
     for step in (speaker.handle_time(DEADLINE_NS), speaker.handle_end()):
         assert isinstance(step.error, AuthenticationError)
     assert speaker.handle_time(DEADLINE_NS - 1).error is None
@@ -75,4 +75,4 @@ def test_a_file_reader_refuses_a_member_acknowledgement():
     (request,) = server.feed(reader.ask(3, ["7"], 0, 9))
     with pytest.raises(ProtocolError, match="kind 6"):
         reader.answer(server.answer(request, 0, Kind.HEARD))
-    assert not isinstance(request, Told)
+    assert not isinstance(request, MemberMessage)

@@ -14,7 +14,7 @@ from mrcore.cli.arguments.input_options import (
     add_store,
 )
 from mrcore.cli.arguments.output_options import add_output_format
-from mrcore.cli.parser import Commands, Parser, Unstated, add_command
+from mrcore.cli.parser import Commands, Parser, DefaultValue, add_command
 from mrcore.errors import InputError, UsageError
 from mrcore.formats.registry import FORMATS
 
@@ -186,7 +186,7 @@ def add_execution(parser: Parser, *, may_skip: bool = True) -> None:
     cluster.add_argument(
         "--executor",
         choices=("local", "cluster", "dask", "ray"),
-        default=Unstated("local"),
+        default=DefaultValue("local"),
         help="where to run the job (default: local, or cluster with --coordinator)",
     )
     cluster.add_argument(
@@ -330,7 +330,7 @@ def seconds_of(text: str | None, option: str) -> float | None:
     return float(text) if text.isascii() and text.isdigit() else parse_duration(text, option) / 1e6
 
 
-def settle_output(arguments: argparse.Namespace) -> None:
+def resolve_dash_output(arguments: argparse.Namespace) -> None:
     """Makes ``-o -`` mean standard output, as ``-`` means standard input."""
     if arguments.output == "-":
         if getattr(arguments, "resume", False):
@@ -339,7 +339,7 @@ def settle_output(arguments: argparse.Namespace) -> None:
         arguments.single = False
 
 
-def check_streams(arguments: argparse.Namespace, closed: set[int]) -> None:
+def check_input_and_output(arguments: argparse.Namespace, closed: set[int]) -> None:
     """Rejects inconsistent output options, and reading from a closed standard input."""
     if getattr(arguments, "single", False) and arguments.output is None:
         raise UsageError("--single requires an output file: add -o FILE")

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Scan, Table
 
 
-_FOR_CSV: dict[str, tuple[object, ...]] = {
+_CSV_OPTION_DEFAULTS: dict[str, tuple[object, ...]] = {
     **dict.fromkeys(("delimiter", "header", "escape", "comment", "decimal", "thousands"), (None,)),
     **dict.fromkeys(("lazy_quotes", "skip_spaces"), (None,)),
     **dict.fromkeys(("fill", "no_header", "has_header", "drop_empty_rows", "no_detect"), (False,)),
@@ -60,7 +60,7 @@ def add_rows(parser: Parser) -> argparse._ArgumentGroup:
     return group
 
 
-def add_folders(parser: Parser) -> None:
+def add_partition_by(parser: Parser) -> None:
     """Adds ``--partition-by``, which writes Hive-style partition directories."""
     parser.group("output").add_argument(
         "--partition-by",
@@ -204,7 +204,9 @@ def _header_of(arguments: argparse.Namespace) -> bool | tuple[str, ...] | None:
 def csv_options_in(arguments: argparse.Namespace) -> list[str]:
     """Returns the CSV-only flags that the user has set."""
     return [
-        f"--{name.replace('_', '-')}" for name, defaults in _FOR_CSV.items() if getattr(arguments, name) not in defaults
+        f"--{name.replace('_', '-')}"
+        for name, defaults in _CSV_OPTION_DEFAULTS.items()
+        if getattr(arguments, name) not in defaults
     ]
 
 

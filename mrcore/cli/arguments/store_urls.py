@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 
-from mrcore.base.urls import is_url, refuse_folded, refuse_url
+from mrcore.base.urls import is_url, refuse_collapsed_url, refuse_url
 from mrcore.cli.arguments.server_options import names_server
 from mrcore.cli.parser import parser_of
 
@@ -41,7 +41,7 @@ def check_urls(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -
             elif is_followed and action.dest in ("paths", "output"):
                 refuse_url(path, f"{name} with --follow")
             if action.metavar in (*_LOCAL, "PATH") and action.dest != "paths":  # an input may be HOST:PATH
-                refuse_folded(path)
+                refuse_collapsed_url(path)
 
 
 def start_workers(arguments: argparse.Namespace) -> None:
@@ -52,7 +52,7 @@ def start_workers(arguments: argparse.Namespace) -> None:
         start_for_objects([*getattr(arguments, "paths", ()), getattr(arguments, "output", None) or ""])
 
 
-def named(given: str) -> bytes:
+def normalized_input_path(given: str) -> bytes:
     """Returns a command-line path as bytes. A URL is returned without its query string."""
     from mrcore.formats.discovery.paths import Paths
 
@@ -80,7 +80,7 @@ def object_at(path: bytes) -> StoredObject | None:
 def pieces_of(stored_object: StoredObject) -> Iterator[bytes]:
     """Yields the contents of a stored object in blocks of up to 1 MiB."""
     from mrcore.storage.stores.object_reader import open_file
-    from mrcore.storage.stores.read_ahead import SAMPLES_BYTES, expecting
+    from mrcore.storage.stores.read_ahead import SAMPLES_BYTES, prefetching
 
-    with expecting([[(stored_object, 0, stored_object.size)]], SAMPLES_BYTES), open_file(stored_object) as file:
+    with prefetching([[(stored_object, 0, stored_object.size)]], SAMPLES_BYTES), open_file(stored_object) as file:
         yield from iter(lambda: file.read(_PIECE_BYTES), b"")

@@ -13,7 +13,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.wire.view_messages import SeenCoordinator, SeenLog, View
 
-ANSWER_S = 10.0
+REPLY_TIMEOUT_S = 10.0
 _SHOW = """\
 Worker states: live; avoided (its tasks have failed); draining (about to stop); suspended (disconnected); absent or lost
 (gone, and its tasks run elsewhere).
@@ -79,7 +79,7 @@ def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.distributed.driver.question import ask
     from mrcore.wire.view_messages import AskView, View
 
-    view = ask(cluster_at(place_of(arguments)), AskView(), View, ANSWER_S)
+    view = ask(cluster_at(place_of(arguments)), AskView(), View, REPLY_TIMEOUT_S)
     if arguments.json:
         from mrcore.cli.cluster.cluster_members import json_of_view
         from mrcore.cli.printing.json_output import write_json
@@ -171,7 +171,7 @@ def run_metrics(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.distributed.driver.question import ask
     from mrcore.wire.view_messages import AskView, View
 
-    view = ask(cluster_at(place_of(arguments)), AskView(wants_metrics=True), View, ANSWER_S)
+    view = ask(cluster_at(place_of(arguments)), AskView(wants_metrics=True), View, REPLY_TIMEOUT_S)
     if not view.metrics:
         raise MrcoreError("no metrics: the coordinator runs a release before 0.9.0: upgrade it")
     write_out(view.metrics.removesuffix("\n"))

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from mrcore.wire.driver_messages import FromDriver
     from mrcore.wire.view_messages import View
 
-ANSWER_S = 20.0
+RING_REPLY_TIMEOUT_S = 20.0
 """Long enough for a ring with dead members, each of which is tried four times."""
 T = TypeVar("T", HoldersView, MembersView, RingView)
 
@@ -31,7 +31,7 @@ def _ask(arguments: argparse.Namespace, request: FromDriver, reply_type: type[T]
         cluster_at(place_of(arguments)),
         request,
         reply_type,
-        ANSWER_S,
+        RING_REPLY_TIMEOUT_S,
         MrcoreError("the cluster's Chord ring did not respond in time"),
     )
     if not arguments.json:

@@ -14,7 +14,7 @@ from typing import Any, NoReturn, TypeVar
 
 from msgspec.structs import asdict
 
-from mrcore.cli.cluster.cluster_members import ANSWER_S, json_of_members, json_of_view
+from mrcore.cli.cluster.cluster_members import RING_REPLY_TIMEOUT_S, json_of_members, json_of_view
 from mrcore.cli.printing.json_output import write_json
 from mrcore.distributed.driver.question import ask
 from mrcore.errors import MrcoreError
@@ -30,34 +30,34 @@ if TYPE_CHECKING:
     from mrcore.wire.driver_messages import FromDriver
 
 T = TypeVar("T")
-PATIENCE_S = 3.0
+COORDINATOR_TIMEOUT_S = 3.0
 """The timeout for connecting to the coordinator, and again for its reply."""
-SLOW_BY = 5
+BACKGROUND_POLL_FACTOR = 5
 """Members, ring and datasets are polled at this multiple of the output interval."""
 HOLDERS_MAX = 50
-HOLDERS_S = 60.0
+HOLDERS_CACHE_S = 60.0
 """Hosts are listed for the newest ``HOLDERS_MAX`` datasets, and cached this long unless the replicas change."""
 
 
-class _Part:
+class _BackgroundPoller:
     """Polls one section of the output in a background thread, and keeps the latest (value, error message) pair."""
 
     def __init__(self, name: str, find: Callable[[], object], every_s: float) -> None:
         self.name = name
         self._find = find
         self._every_s = every_s
-        self.found: tuple[object, str] = None, "it has not answered yet"
-        self.is_known = threading.Event()
+        self.latest: tuple[object, str] = None, "it has not answered yet"
+        self.has_result = threading.Event()
         self.is_wanted = threading.Event()
         threading.Thread(target=self._run, name=f"mrcore-{name}", daemon=True).start()
 
     def _run(self) -> None:
         while self.is_wanted.wait():  # set only while the coordinator responds
             try:
-                self.found = self._find(), ""
+                self.latest = self._find(), ""
             except MrcoreError as error:
-                self.found = None, str(error)
-            self.is_known.set()
+                self.latest = None, str(error)
+            self.has_result.set()
             time.sleep(self._every_s)
             self.is_wanted.clear()
 
@@ -77,25 +77,27 @@ class ClusterWatch:
             "ring": lambda: json_of_members(self._ask(AskRing(), RingView)),
             "datasets": self._datasets,
         }
-        pollers = [_Part(name, fetch, SLOW_BY * self._every_s) for name, fetch in fetchers.items()]
+        pollers = [
+            _BackgroundPoller(name, fetch, BACKGROUND_POLL_FACTOR * self._every_s) for name, fetch in fetchers.items()
+        ]
         while True:
             try:
-                line = self._look(pollers)
+                line = self._collect_state(pollers)
             except MrcoreError as error:
                 line = {"error": str(error)}
             write_json({"at": time.time()} | line)
             time.sleep(self._every_s)
 
-    def _look(self, pollers: list[_Part]) -> dict[str, Any]:
+    def _collect_state(self, pollers: list[_BackgroundPoller]) -> dict[str, Any]:
         """Returns the cluster's current state, waiting up to a second for the pollers' first results."""
-        line = json_of_view(ask(self._cluster, AskView(), View, PATIENCE_S, connect_s=PATIENCE_S))
+        line = json_of_view(ask(self._cluster, AskView(), View, COORDINATOR_TIMEOUT_S, connect_s=COORDINATOR_TIMEOUT_S))
         line["missing"] = {}
         for poller in pollers:
             poller.is_wanted.set()
         deadline_s = time.monotonic() + 1
         for poller in pollers:
-            poller.is_known.wait(max(0.0, deadline_s - time.monotonic()))
-            value, error = poller.found
+            poller.has_result.wait(max(0.0, deadline_s - time.monotonic()))
+            value, error = poller.latest
             if error:
                 line["missing"][poller.name] = error
             else:
@@ -103,13 +105,13 @@ class ClusterWatch:
         return line
 
     def _ask(self, request: FromDriver, reply_type: type[T]) -> T:
-        return ask(self._cluster, request, reply_type, ANSWER_S, connect_s=PATIENCE_S)
+        return ask(self._cluster, request, reply_type, RING_REPLY_TIMEOUT_S, connect_s=COORDINATOR_TIMEOUT_S)
 
     def _datasets(self) -> list[dict[str, object]]:
         """Returns all datasets as dicts. For the newest ones, ``holders`` lists the hosts that store them."""
         datasets = self._ask(ListDatasets(), DatasetsSeen).datasets
         now_s = time.monotonic()
-        unexpired = {dataset: entry for dataset, entry in self._holders.items() if now_s - entry[0] < HOLDERS_S}
+        unexpired = {dataset: entry for dataset, entry in self._holders.items() if now_s - entry[0] < HOLDERS_CACHE_S}
         newest = sorted(datasets, key=lambda dataset: dataset.written_ms)[-HOLDERS_MAX:]
         self._holders = {
             dataset: unexpired.get(dataset) or (now_s, self._holders_of(dataset.name)) for dataset in newest

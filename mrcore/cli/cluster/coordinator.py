@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from mrcore.cli.daemon import Service
-    from mrcore.distributed.coordinator.metrics_port import Measured
+    from mrcore.distributed.coordinator.metrics_port import MetricsSource
     from mrcore.distributed.raft.peer_links import Group
     from mrcore.net.tokens import TokenSource
 
@@ -113,9 +113,14 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     tokens = TokenSource(None if arguments.token_file is None else os.fsencode(arguments.token_file))
     state = os.fsencode(arguments.state)
 
-    def start(note: Callable[[str], None]) -> Measured:
+    def start(note: Callable[[str], None]) -> MetricsSource:
         options = ServerOptions(
-            state, addresses, tokens, lambda text: note(_with_own_remedy(text)), has_members=True, advertised=advertised
+            state,
+            addresses,
+            tokens,
+            lambda text: note(_with_coordinator_remedy(text)),
+            has_members=True,
+            advertised=advertised,
         )
         if arguments.log == "pbft":
             from mrcore.distributed.pbft.pbft_coordinator import start_coordinator
@@ -133,11 +138,11 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     try:
         return serve(arguments, _with_metrics(arguments, tokens, start))
     except DiskFullError as error:
-        raise DiskFullError(_with_own_remedy(str(error))) from error
+        raise DiskFullError(_with_coordinator_remedy(str(error))) from error
 
 
 def _with_metrics(
-    arguments: argparse.Namespace, tokens: TokenSource, start: Callable[[Callable[[str], None]], Measured]
+    arguments: argparse.Namespace, tokens: TokenSource, start: Callable[[Callable[[str], None]], MetricsSource]
 ) -> Callable[[Callable[[str], None]], Service]:
     """Returns ``start``, wrapped so that it also opens the metrics port if ``--metrics`` is given.
 
@@ -150,22 +155,22 @@ def _with_metrics(
         if arguments.metrics_cert:
             raise UsageError("--metrics-cert requires a metrics address: add --metrics HOST[:PORT]")
         return start
-    from mrcore.distributed.coordinator.metrics_port import METRICS_PORT, MetricsPort, check_reach
+    from mrcore.distributed.coordinator.metrics_port import METRICS_PORT, MetricsPort, require_tls_or_loopback
     from mrcore.net.addresses import parse_addresses
-    from mrcore.net.certificates import given_certificate
+    from mrcore.net.certificates import load_certificate
 
     addresses = parse_addresses(arguments.metrics, METRICS_PORT)
     file = arguments.metrics_cert
-    certificate = given_certificate(os.fsencode(file), os.fsencode(arguments.metrics_key or file)) if file else None
-    check_reach(addresses, certificate)
+    certificate = load_certificate(os.fsencode(file), os.fsencode(arguments.metrics_key or file)) if file else None
+    require_tls_or_loopback(addresses, certificate)
     return lambda note: MetricsPort(start(note), addresses, certificate, tokens, note)
 
 
-def _with_own_remedy(text: str) -> str:
+def _with_coordinator_remedy(text: str) -> str:
     """Returns a disk-full message with the remedy for jobs replaced by the remedy for a coordinator."""
-    from mrcore.storage.filesystem.files import ELSEWHERE
+    from mrcore.storage.filesystem.files import OTHER_LOCATION_REMEDY
 
-    return text.replace(ELSEWHERE, "move its --state to another disk")
+    return text.replace(OTHER_LOCATION_REMEDY, "move its --state to another disk")
 
 
 def _group_of(arguments: argparse.Namespace) -> Group | None:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from mrcore.distributed.datasets.dataset_writer import PartSource
     from mrcore.distributed.driver.driver_job import Cluster
 
-ANSWER_S = 30.0
+REPLY_TIMEOUT_S = 30.0
 _CHECK = """\
 Each worker reads its own replicas. The exit status is 0 if every part has all its replicas after repair, and 1 if not.
 The last replica of a part is kept even if it is damaged.
@@ -61,7 +61,7 @@ def add_actions(actions: Commands) -> None:
     remove.add_argument("name", metavar="NAME", help="dataset name")
 
 
-def _name(argument: str) -> str:
+def _parse_dataset_name(argument: str) -> str:
     """Returns the dataset name in an argument of the form ``NAME`` or ``cluster:NAME``.
 
     Raises:
@@ -85,11 +85,11 @@ def run_put(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Uploads files to the workers as a new dataset."""
     from mrcore.distributed.datasets.dataset_writer import DatasetWriter
 
-    name = _name(arguments.name)
+    name = _parse_dataset_name(arguments.name)
     parts = _parts(arguments.paths, all_files=arguments.all_files)
     with DatasetWriter(_cluster(arguments), name, arguments.replicas, write_note) as writer:
         size = writer.write(parts)
-    write_out(f"cluster:{name}: {_count(len(parts))}, {size:,} bytes")
+    write_out(f"cluster:{name}: {_format_part_count(len(parts))}, {size:,} bytes")
     return 0
 
 
@@ -122,19 +122,19 @@ def _parts(paths: Sequence[str], *, all_files: bool) -> list[PartSource]:
                 compression = compression_of(source.path, sample(source.path, 0, HEAD_BYTES))
             parts[name] = PartSource(name, source.path, compression)
     for name in parts:
-        if directory := next((parent for parent in _folders_of(name) if parent in parts), None):
+        if directory := next((parent for parent in _parent_directories(name) if parent in parts), None):
             raise UsageError(f"{directory} is both a file and the directory of {name}: rename one of them")
     if not parts:
         raise InputError(f"no files in {', '.join(paths)}: a dataset needs at least one file")
     return list(parts.values())
 
 
-def _folders_of(name: str) -> list[str]:
+def _parent_directories(name: str) -> list[str]:
     """Returns all parent directories of a relative path: ``a`` and ``a/b`` for ``a/b/c``."""
     return [name[:index] for index, character in enumerate(name) if character == "/"]
 
 
-def _count(parts: int) -> str:
+def _format_part_count(parts: int) -> str:
     return f"{parts:,} part{'s' if parts != 1 else ''}"
 
 
@@ -145,7 +145,7 @@ def run_ls(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.distributed.driver.question import ask
     from mrcore.wire.dataset_messages import DatasetsSeen, ListDatasets
 
-    datasets = ask(_cluster(arguments), ListDatasets(), DatasetsSeen, ANSWER_S).datasets
+    datasets = ask(_cluster(arguments), ListDatasets(), DatasetsSeen, REPLY_TIMEOUT_S).datasets
     if arguments.json:
         from msgspec.structs import asdict
 
@@ -161,7 +161,7 @@ def run_ls(arguments: argparse.Namespace, closed: set[int]) -> int:
             f"{dataset.parts:,}",
             f"{dataset.size_bytes:,}",
             f"{dataset.least} of {dataset.replicas}",
-            _time(dataset.written_ms),
+            _format_local_time(dataset.written_ms),
         ]
         for dataset in datasets
     ]
@@ -169,7 +169,7 @@ def run_ls(arguments: argparse.Namespace, closed: set[int]) -> int:
     return 0
 
 
-def _time(ms: int) -> str:
+def _format_local_time(ms: int) -> str:
     import time
 
     return time.strftime("%Y-%m-%d %H:%M", time.localtime(ms / 1000))
@@ -180,8 +180,8 @@ def _list_parts(arguments: argparse.Namespace) -> int:
     from mrcore.distributed.driver.question import ask
     from mrcore.wire.dataset_messages import DatasetFound, FindDataset
 
-    name = _name(arguments.name)
-    dataset = ask(_cluster(arguments), FindDataset(name), DatasetFound, ANSWER_S)
+    name = _parse_dataset_name(arguments.name)
+    dataset = ask(_cluster(arguments), FindDataset(name), DatasetFound, REPLY_TIMEOUT_S)
     if dataset.error:
         raise InputError(dataset.error)
     hosts = [sorted({dataset.holders[index].host for index in holder_indexes}) for holder_indexes in dataset.places]
@@ -208,7 +208,7 @@ def run_get(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Copies a dataset into a directory."""
     from mrcore.distributed.datasets.dataset_finder import copy_dataset
 
-    size = copy_dataset(_cluster(arguments), _name(arguments.name), os.fsencode(arguments.folder))
+    size = copy_dataset(_cluster(arguments), _parse_dataset_name(arguments.name), os.fsencode(arguments.folder))
     write_out(f"{arguments.folder}: {size:,} bytes")
     return 0
 
@@ -220,10 +220,10 @@ def run_check(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.wire.dataset_messages import DatasetsSeen, ListDatasets
 
     cluster = _cluster(arguments)
-    datasets = ask(cluster, ListDatasets(), DatasetsSeen, ANSWER_S).datasets
+    datasets = ask(cluster, ListDatasets(), DatasetsSeen, REPLY_TIMEOUT_S).datasets
     wanted_replicas = {dataset.name: dataset.replicas for dataset in datasets}
     results = []
-    for name in [_name(argument) for argument in arguments.names] or wanted_replicas:
+    for name in [_parse_dataset_name(argument) for argument in arguments.names] or wanted_replicas:
         results.append(check_dataset(cluster, name, wanted_replicas.get(name, 1)))
         if not arguments.json:
             write_out("\n".join(_check_lines(results[-1], wanted_replicas.get(name, 1))))
@@ -249,14 +249,14 @@ def _check_lines(dataset: CheckedDataset, wanted_replicas: int) -> list[str]:
     verified = f"{dataset.replicas:,} replica{'s' if dataset.replicas != 1 else ''} verified"
     return [
         *[
-            f"cluster:{dataset.name}/{finding.part}: {_told_finding(finding, wanted_replicas)}"
+            f"cluster:{dataset.name}/{finding.part}: {_describe_finding(finding, wanted_replicas)}"
             for finding in dataset.findings
         ],
-        f"cluster:{dataset.name}: {_count(dataset.parts)}, {verified}: {outcome or 'all intact'}",
+        f"cluster:{dataset.name}: {_format_part_count(dataset.parts)}, {verified}: {outcome or 'all intact'}",
     ]
 
 
-def _told_finding(finding: Finding, wanted_replicas: int) -> str:
+def _describe_finding(finding: Finding, wanted_replicas: int) -> str:
     """Returns what is wrong with a part's replicas, followed by "repaired" or by a remedy."""
     faults = [f"damaged on {', '.join(finding.damaged_on)}"] if finding.damaged_on else []
     if finding.unreachable_on:
@@ -276,8 +276,8 @@ def run_rm(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.distributed.driver.question import ask
     from mrcore.wire.dataset_messages import DatasetRemoved, RemoveDataset
 
-    name = _name(arguments.name)
-    removed = ask(_cluster(arguments), RemoveDataset(name), DatasetRemoved, ANSWER_S)
+    name = _parse_dataset_name(arguments.name)
+    removed = ask(_cluster(arguments), RemoveDataset(name), DatasetRemoved, REPLY_TIMEOUT_S)
     if removed.error:
         raise UsageError(removed.error)
     write_out(f"dataset {name}: removed")

@@ -13,7 +13,7 @@ from mrcore.cli.parser import Commands, add_command, add_verbose
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.cli.stop_requests import Requests
+    from mrcore.cli.stop_requests import StopRequests
     from mrcore.distributed.worker.start import WorkerService
 
 _NOTES = """\
@@ -29,10 +29,10 @@ interrupted job, or to one that has no other worker.
 A worker that reaches its coordinator over loopback listens only there, until another machine connects. It then moves to
 the address by which that machine reached the coordinator.
 """
-PATIENCE_S = 60
+DRAIN_TIMEOUT_S = 60
 """The default drain timeout. Systemd kills a service 90 s after SIGTERM, and a worker may need 20 s to close."""
-_PATIENCE_S_MAX = 7 * 86_400
-_LOOK_S = 0.05
+_DRAIN_TIMEOUT_S_MAX = 7 * 86_400
+_DRAIN_POLL_INTERVAL_S = 0.05
 _IDLE_S_MIN = 1  # a worker checks for idleness only twice a second
 _TASK_BYTES_MIN = 16 << 20
 
@@ -55,9 +55,9 @@ def add_parser(verbs: Commands) -> None:
     common.add_argument(
         "--patience",
         type=int,
-        default=PATIENCE_S,
+        default=DRAIN_TIMEOUT_S,
         metavar="SECONDS",
-        help=f"drain timeout after SIGTERM (default: {PATIENCE_S})",
+        help=f"drain timeout after SIGTERM (default: {DRAIN_TIMEOUT_S})",
     )
     common.add_argument(
         "--idle-timeout", metavar="TIME", help="exit when no job has needed this worker for this long, such as 10m"
@@ -96,7 +96,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     cluster = place_of(arguments)
     slots = resources.cores() if arguments.workers is None else arguments.workers
     check_number("workers", slots, 1, WORKERS_MAX)
-    check_number("patience", arguments.patience, 0, _PATIENCE_S_MAX)
+    check_number("patience", arguments.patience, 0, _DRAIN_TIMEOUT_S_MAX)
     memory = resources.available_memory() // 2 if arguments.memory is None else parse_size(arguments.memory)
     if memory < _TASK_BYTES_MIN * slots:
         requirement = f"it needs {_TASK_BYTES_MIN >> 20} MiB for each task"
@@ -124,19 +124,19 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         arguments,
         lambda note: WorkerService(plan, note),
         lambda service: _drain(service, arguments.requests, arguments.patience),
-        lambda service: _leaves_idle(service, idle_s),
+        lambda service: _should_exit_idle(service, idle_s),
     )
 
 
-def _leaves_idle(service: WorkerService, idle_s: float | None) -> bool:
+def _should_exit_idle(service: WorkerService, idle_s: float | None) -> bool:
     """Returns whether the worker's idle timeout has expired, and logs it if so."""
-    if not service.look():
+    if not service.poll_worker():
         return False
     write_line(f"stopping: no job has needed this worker for {idle_s:g} s")
     return True
 
 
-def _drain(service: WorkerService, requests: Requests, timeout_s: int) -> None:
+def _drain(service: WorkerService, requests: StopRequests, timeout_s: int) -> None:
     """After SIGTERM, waits until no job needs the worker, the timeout expires, or another signal arrives."""
     worker = service.worker
     if worker is None or requests.number != signal.SIGTERM or not timeout_s or not worker.is_awaited():
@@ -148,4 +148,4 @@ def _drain(service: WorkerService, requests: Requests, timeout_s: int) -> None:
         if time.monotonic() >= deadline:
             write_line("drain timed out: jobs must recompute the outputs that they need from this worker")
             return
-        time.sleep(_LOOK_S)
+        time.sleep(_DRAIN_POLL_INTERVAL_S)

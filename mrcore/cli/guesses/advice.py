@@ -18,7 +18,7 @@ from mrcore.cli.guesses.recipes import (
     is_names,
     is_table,
     output_format,
-    written,
+    format_advice,
 )
 from mrcore.cli.overview import COMMANDS
 from mrcore.errors import UsageError
@@ -49,11 +49,11 @@ def for_unknown_command(words: Sequence[str]) -> str | None:
     if name in known.TOOLS:
         commands = commands | known.SUBCOMMANDS
         subcommand = next((word for word in rest if not word.startswith("-")), "")
-        if _looked_up(commands, subcommand):
+        if _find_recipes(commands, subcommand):
             name = subcommand
         if subcommand and not is_file(subcommand):
             rest.remove(subcommand)
-    recipes = _looked_up(commands, name)
+    recipes = _find_recipes(commands, name)
     if recipes and "then" in rest:  # Miller's chain of commands
         recipes = (*[recipe for recipe in recipes if recipe in (known.PUT, known.RENAME)], known.CHAIN)
     elif name == "stats1" and "-g" not in rest:
@@ -61,7 +61,7 @@ def for_unknown_command(words: Sequence[str]) -> str | None:
     elif name == "uniq" and ("-c" in rest or "--count" in rest):
         recipes = (known.FREQUENCIES, known.LINE_FREQUENCIES)
     elif any(word.partition("=")[0] in known.GROUPING for word in rest):
-        recipes = _looked_up(known.GROUPED, name) or recipes
+        recipes = _find_recipes(known.GROUPED, name) or recipes
     elif recipes == (known.SELECT,) and is_inverted(rest):
         recipes = (known.DROP,)
     elif re.match(r"(select|from|with)\s", name):
@@ -69,7 +69,7 @@ def for_unknown_command(words: Sequence[str]) -> str | None:
     elif not recipes and "." in name and is_file(typed_name):
         recipes = (known.RUN,) if name.endswith(".py") else (known.HEAD, known.HEAD_LINES)
         rest.insert(0, typed_name)
-    return f"bad usage: unknown command {typed_name!r}: {written(recipes, rest)}" if recipes else None
+    return f"bad usage: unknown command {typed_name!r}: {format_advice(recipes, rest)}" if recipes else None
 
 
 def for_bad_usage(
@@ -87,14 +87,14 @@ def for_bad_usage(
     flag = (unknown[1] or unknown[2]) if unknown else ""
     problem = f"bad usage: unknown option {flag}" if flag else re.sub(r"(: see| See) '[^']*'$", "", message)
     if verb in ("run", "stream") and ("-mapper" in rest or "--mapper" in rest):
-        return f"bad usage: '{verb}' is for jobs written in Python: {written([known.STREAMING], rest)}"
+        return f"bad usage: '{verb}' is for jobs written in Python: {format_advice([known.STREAMING], rest)}"
     if verb == "join" and ("-1" in rest or "-2" in rest or "argument -j" in message):  # as in coreutils
-        return f"{problem}: {written([known.JOIN], rest)}"
+        return f"{problem}: {format_advice([known.JOIN], rest)}"
     if verb == "head" and flag and output_format(rest):
-        return f"{problem}: {written([known.HEAD], rest)}"
+        return f"{problem}: {format_advice([known.HEAD], rest)}"
     if "argument --sort: expected one" in message:
         return f"{problem}: name a column, such as --sort amount, or --sort amount:desc for descending order"
-    if flag and (advice := _renamed(words, flag, flags, parse)):
+    if flag and (advice := _suggest_option(words, flag, flags, parse)):
         return f"{problem}: {advice}"
     recipes: Sequence[Recipe] = ()
     if verb == "top" and ("argument K" in message or flag in ("-n", "-k", "--top", "--limit", "--by")):
@@ -107,8 +107,8 @@ def for_bad_usage(
     elif verb == "view" and "unknown command" in message and any(map(is_table, rest)):
         recipes = known.WITH_TABLE[verb]
     elif verb in _READ_ROWS_OR_TEXT:
-        recipes = _looked_up(known.OPTIONS_OF.get(verb, {}), flag) or _looked_up(known.OPTIONS, flag)
-    return f"{problem}: {written(recipes, rest)}" if recipes else None
+        recipes = _find_recipes(known.OPTIONS_OF.get(verb, {}), flag) or _find_recipes(known.OPTIONS, flag)
+    return f"{problem}: {format_advice(recipes, rest)}" if recipes else None
 
 
 def for_failure(words: Sequence[str], message: str) -> str | None:
@@ -135,15 +135,15 @@ def for_failure(words: Sequence[str], message: str) -> str | None:
             recipes = (known.VALUES,)
     elif has_table and re.match(_NO_DOCUMENTS, message):
         recipes = known.WITH_TABLE.get(verb, ())
-    return f"{message}; {written(recipes, rest)}" if recipes else None
+    return f"{message}; {format_advice(recipes, rest)}" if recipes else None
 
 
-def _looked_up(table: Mapping[str, tuple[Recipe, ...]], name: str) -> tuple[Recipe, ...]:
+def _find_recipes(table: Mapping[str, tuple[Recipe, ...]], name: str) -> tuple[Recipe, ...]:
     """Returns the recipes for ``name`` from a table whose keys are space-separated names, or an empty tuple."""
     return next((recipes for names, recipes in table.items() if name in names.split()), ())
 
 
-def _renamed(
+def _suggest_option(
     words: Sequence[str], flag: str, flags: Collection[str], parse: Callable[[Sequence[str]], object]
 ) -> str | None:
     """Returns advice with the mrcore equivalent of the unknown option ``flag``, or None if there is none.

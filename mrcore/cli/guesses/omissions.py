@@ -16,8 +16,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-_BEFORE_COUNT = ("-n", "-k", "--rows", "--top", "--head-count", *known.LIMITS)
-_BEFORE_COLUMNS = (
+_COUNT_FLAGS = ("-n", "-k", "--rows", "--top", "--head-count", *known.LIMITS)
+_COLUMN_FLAGS = (
     "-f",
     "-c",
     "-k",
@@ -73,16 +73,16 @@ def _has_option(suggested: Sequence[str], recipe: known.Recipe, flag: str, value
     has_value = _has_value(suggested, value)
     if flag.startswith("--") and any(word.partition("=")[0] == flag for word in suggested):
         return flag != "--agg" or has_value
-    if value.isdecimal() and flag in _BEFORE_COUNT:
+    if value.isdecimal() and flag in _COUNT_FLAGS:
         return has_value
     if any(flag in flags.split() and recipe in recipes for flags, recipes in known.OPTIONS.items()):
-        return flag not in _BEFORE_COUNT
+        return flag not in _COUNT_FLAGS
     if flag == "-a" and _has_functions(suggested, value):
         return True
     is_path = value in suggested[-2:] and "." in value
     if "{two_tables}" in recipe.command and flag == "-f":  # Miller's left file
         return has_value
-    return "{text}" not in recipe.command and flag in _BEFORE_COLUMNS and has_value and not is_path
+    return "{text}" not in recipe.command and flag in _COLUMN_FLAGS and has_value and not is_path
 
 
 def _has_value(suggested: Sequence[str], word: str) -> bool:

@@ -17,16 +17,16 @@ if TYPE_CHECKING:
     from mrcore.cli.guesses.equivalents import Recipe
 
 COMMAND_LENGTH_MAX = 400  # characters; a longer command, such as one with many files, would obscure the advice
-_PACKED = r"(\.(gz|bz2|xz|zst|lz4))?"
-_TABLE = rf"(?i).*\.(csv|tsv|jsonl?|ndjson|parquet|arrow|feather){_PACKED}"
-_TEXT = rf"(?i).*\.(txt|log|py){_PACKED}"
+_COMPRESSION_SUFFIX = r"(\.(gz|bz2|xz|zst|lz4))?"
+_TABLE = rf"(?i).*\.(csv|tsv|jsonl?|ndjson|parquet|arrow|feather){_COMPRESSION_SUFFIX}"
+_TEXT = rf"(?i).*\.(txt|log|py){_COMPRESSION_SUFFIX}"
 _NAMES = r"[^\W\d][\w.]*(,[^\W\d][\w.]*)*"
 _SORT_KEYS = ("-f", "-r", "-n", "-nf", "-nr")  # in Miller, each is followed by columns
 _INVERTING = ("-v", "-x", "-C", "--complement", "--invert-match", "--not-columns")
-_BOTH = ("--csv", "--tsv", "--jsonl", "--parquet")  # may state the format of the input as well
+_AMBIGUOUS_FORMAT_FLAGS = ("--csv", "--tsv", "--jsonl", "--parquet")  # may state the format of the input as well
 _OUTPUTS = ("-o", "--output", "--out")
 _READ_ROWS = ("convert", "head", "aggregate", "describe")
-_KEPT = {
+_PRESERVED_OPTIONS = {
     "--where": _READ_ROWS,
     "--type": _READ_ROWS,
     "--null": _READ_ROWS,
@@ -38,7 +38,7 @@ _KEPT = {
 }
 """The mrcore options that a suggestion must preserve to give the same result, and the commands that accept them."""
 _WITHOUT_VALUE = ("--no-header", "--unique")
-_OF_HADOOP = ("-input", "-output", "-mapper", "-reducer", "-file", "-files", "-D", "-numReduceTasks")
+_HADOOP_FLAGS = ("-input", "-output", "-mapper", "-reducer", "-file", "-files", "-D", "-numReduceTasks")
 
 
 def is_table(word: str) -> bool:
@@ -68,12 +68,12 @@ def output_format(words: Sequence[str]) -> str:
         if before == "--to" and word in ("csv", "tsv", "jsonl"):
             return word
         for _, flags, replacement in RENAMED:
-            if re.fullmatch(r"--to \w+", replacement) and word in flags.split() and word not in _BOTH:
+            if re.fullmatch(r"--to \w+", replacement) and word in flags.split() and word not in _AMBIGUOUS_FORMAT_FLAGS:
                 return replacement.removeprefix("--to ")
     return ""
 
 
-def written(recipes: Sequence[Recipe], words: Sequence[str]) -> str:
+def format_advice(recipes: Sequence[Recipe], words: Sequence[str]) -> str:
     """Returns advice such as ``to count rows, run: mrcore aggregate --agg count a.csv``.
 
     A command uses the user's arguments if they fill all of its placeholders, and the advice then lists any arguments
@@ -114,7 +114,11 @@ def _with_options(command: str, values: dict[str, str]) -> str:
             rest = ["-n", "{limit}", *rest]
         elif verb == "aggregate" and "--sort" in rest:
             rest = ["--top", "{limit}", *rest]
-    options = [f"{{{flag}}}" for flag, verbs in _KEPT.items() if flag in values and verb in verbs and flag not in rest]
+    options = [
+        f"{{{flag}}}"
+        for flag, verbs in _PRESERVED_OPTIONS.items()
+        if flag in values and verb in verbs and flag not in rest
+    ]
     if "format" in values and verb in ("convert", "aggregate") and "--to" not in rest and "-o" not in rest:
         options.append("--to {format}")
     if "seed" in values and (verb == "shuffle" or "--sample" in rest):
@@ -134,10 +138,15 @@ def _pairs_in(words: Sequence[str]) -> list[tuple[str, str]]:
 
 
 def _kept_options(pairs: Sequence[tuple[str, str]]) -> dict[str, str]:
-    """Maps each :data:`_KEPT` option that the user passed to its shell-quoted text, with all its values."""
+    """Maps each :data:`_PRESERVED_OPTIONS` option that the user passed to its shell-quoted text, with all its values."""
     words_by_flag = {word: [word] for _, word in pairs if word in _WITHOUT_VALUE}
     for flag, value in pairs:
-        if flag in _KEPT and flag not in _WITHOUT_VALUE and not value.startswith("--") and not is_file(value):
+        if (
+            flag in _PRESERVED_OPTIONS
+            and flag not in _WITHOUT_VALUE
+            and not value.startswith("--")
+            and not is_file(value)
+        ):
             words_by_flag.setdefault(flag, []).extend([f"{flag}={value}"] if value.startswith("-") else [flag, value])
     return {flag: " ".join(map(_quoted, words)) for flag, words in words_by_flag.items()}
 
@@ -198,7 +207,7 @@ def _values_in(words: Sequence[str]) -> dict[str, str]:
     if "--where" in values and "table" in values:
         values["condition"] = " --where ".join([_quoted(word) for previous, word in pairs if previous == "--where"])
     if "-input" in words and "-output" in words:
-        values["streaming"] = shlex.join(words[min(words.index(flag) for flag in _OF_HADOOP if flag in words) :])
+        values["streaming"] = shlex.join(words[min(words.index(flag) for flag in _HADOOP_FLAGS if flag in words) :])
     return values
 
 

@@ -14,7 +14,7 @@ from mrcore.bench.corpus import Corpus
 from mrcore.bench.report import Setting
 from mrcore.bench.trial import Job
 from mrcore.cli.overview import COMMANDS
-from mrcore.cli.parser import below
+from mrcore.cli.parser import subcommand_parsers
 from mrcore.cli.parsing import parse
 from mrcore.errors import MrcoreError, UsageError, shown
 from mrcore.formats.discovery.paths import copied_paths, table_paths
@@ -117,7 +117,7 @@ def _job_of(argv: Sequence[str]) -> tuple[str, Job, argparse.Namespace]:
         raise UsageError(f"{words[0]} has no input, and a benchmark cannot read standard input: name a file")
     other_words = [word for word in words if not word.is_input]
     insert_index = input_indexes[-1] + 1 - len(input_indexes)
-    has_output = "-o" in below(parsed.parser)[parsed.verb]._option_string_actions
+    has_output = "-o" in subcommand_parsers(parsed.parser)[parsed.verb]._option_string_actions
     slash = "/" if parsed.verb == "sort" and parsed.reducers else ""  # a trailing slash makes sort write part files
     weights = [weight for _, weight in _operands_of(parsed) if weight]
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.job_control import JobControl
     from mrcore.runtime.sinks.base import Sink
 
-    class Ended(Protocol):
+    class FinishedJob(Protocol):
         """The result of a job."""
 
         @property
@@ -27,12 +27,12 @@ if TYPE_CHECKING:
         @property
         def used(self) -> Mapping[str, int]: ...
 
-    R = TypeVar("R", bound=Ended)
+    R = TypeVar("R", bound=FinishedJob)
 
-LONG_S = 2.0  # a summary line is printed after a job that takes longer than this
+LONG_JOB_S = 2.0  # a summary line is printed after a job that takes longer than this
 
 
-def attend(
+def run_in_foreground(
     arguments: argparse.Namespace,
     inputs: Sequence[bytes | str],
     sink: Sink | None,
@@ -67,16 +67,16 @@ def attend(
                 sink.announce = display.settle
             result = work(control)
     seconds = time.monotonic() - start
-    if seconds > LONG_S and arguments.output is not None and not arguments.quiet:
+    if seconds > LONG_JOB_S and arguments.output is not None and not arguments.quiet:
         remark = fallback_remark(result.used) if result.used.get("records_fallback") else ""
         write_note(closing_line(arguments.output, result.counters, seconds) + remark)
     if (skipped := result.counters.get("records_skipped", 0)) and not arguments.quiet:
         subject = "1 record was" if skipped == 1 else f"{skipped:,} records were"
-        write_note(f"mrcore: {subject} skipped: {_list_of(arguments)}")
+        write_note(f"mrcore: {subject} skipped: {_skipped_records_hint(arguments)}")
     return result
 
 
-def _list_of(arguments: argparse.Namespace) -> str:
+def _skipped_records_hint(arguments: argparse.Namespace) -> str:
     """Returns a hint on where to find the list of skipped records."""
     if arguments.skipped is not None:
         return f"see {shown(arguments.skipped)}"

@@ -9,7 +9,7 @@ from functools import partial
 from mrcore.base.urls import is_url
 from mrcore.cli.arguments.encoding_options import decoding_in
 from mrcore.cli.arguments.input_options import input_paths
-from mrcore.cli.arguments.options import check_streams, options_of, settle_output
+from mrcore.cli.arguments.options import check_input_and_output, options_of, resolve_dash_output
 from mrcore.cli.arguments.server_options import names_server
 from mrcore.cli.printing.output import check_open, write_note, write_out
 from mrcore.errors import UsageError, shown
@@ -65,12 +65,12 @@ def run_native(elements: Node, arguments: argparse.Namespace, closed: set[int]) 
     Args:
         elements: the plan node of the result, such as pairs, the top pairs, or a single number.
     """
-    settle_output(arguments)
+    resolve_dash_output(arguments)
     is_short = isinstance(elements, Size | Sort)
     if arguments.json and arguments.output is None and not is_short:
         top_hint = ", or --top K to include the result in the report" if "min_count" in arguments else ""
         raise UsageError(f"--json requires an output path: add -o PATH{top_hint}")
-    check_streams(arguments, closed)
+    check_input_and_output(arguments, closed)
     if arguments.output is None or arguments.json or arguments.dry_run:
         check_open()
     check_reducers(arguments.reducers)
@@ -141,9 +141,9 @@ def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) ->
     if partition_columns and sink.ordered:
         raise UsageError("--partition-by requires an output directory: use -o DIR without --single")
     if arguments.verb == "distinct":
-        elements, form = _of_values(elements, arguments, target)
+        elements, form = _output_for_values(elements, arguments, target)
     elif columns_of(elements) is None:
-        elements, form = _of_pairs(elements, arguments, target)
+        elements, form = _output_for_pairs(elements, arguments, target)
     columns = columns_of(elements)
     if columns is not None:
         form = "tabs" if form == "tsv" else form or target.format or "csv"
@@ -162,7 +162,7 @@ def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) ->
     )
 
 
-def _of_values(values: Node, arguments: argparse.Namespace, target: Target) -> tuple[Node, str]:
+def _output_for_values(values: Node, arguments: argparse.Namespace, target: Target) -> tuple[Node, str]:
     """Returns the plan node and the format for writing distinct values: lines, unless a table format is requested."""
     if not (form := arguments.to or target.format):
         return values, "text"
@@ -178,7 +178,7 @@ def _rows_of_values(values: Node, arguments: argparse.Namespace) -> Node:
     return Apply(values, "map", Named((Column(name, "string"),)))
 
 
-def _of_pairs(pairs: Node, arguments: argparse.Namespace, target: Target) -> tuple[Node, str]:
+def _output_for_pairs(pairs: Node, arguments: argparse.Namespace, target: Target) -> tuple[Node, str]:
     """Returns the plan node and the format for writing pairs. Counts become rows if a table format is requested."""
     key_column = _KEY_COLUMNS.get(arguments.verb)
     form = arguments.to or (target.format if key_column and target.format in COLUMNAR else "")
@@ -220,13 +220,13 @@ def perform(
         may_log: whether the job has user functions, which may print messages.
         report_sink: the sink for the reports of a corpus job, if they do not go to ``sink``.
     """
-    from mrcore.cli.jobs.foreground import LONG_S, attend
+    from mrcore.cli.jobs.foreground import LONG_JOB_S, run_in_foreground
     from mrcore.runtime.driver import run_graph
 
     paths = [path for files in graph.inputs for path in files.paths]
     work = partial(run_graph, graph, options, sink, report_sink=report_sink)
-    result: JobResult = attend(arguments, paths, sink, work, may_log=may_log)
-    if result.seconds["total"] > LONG_S and not arguments.quiet:
+    result: JobResult = run_in_foreground(arguments, paths, sink, work, may_log=may_log)
+    if result.seconds["total"] > LONG_JOB_S and not arguments.quiet:
         for path in [path for splits in result.plan.splits.values() for path in splits.slow]:
             write_note(f"mrcore: {shown(path)} was decompressed by one process: use bgzip for parallel decompression")
     return result
@@ -252,7 +252,7 @@ def report(graph: StageGraph, options: Options, arguments: argparse.Namespace, r
     if arguments.json:
         _print_json(graph, arguments, result)
     if arguments.verbose:
-        _say(result, "records" if arguments.verb == "sort" else "words")
+        _print_statistics(result, "records" if arguments.verb == "sort" else "words")
 
 
 def sink_of(arguments: argparse.Namespace, stdout: int = 1) -> Sink | None:
@@ -326,7 +326,7 @@ def _print_json(graph: StageGraph, arguments: argparse.Namespace, result: JobRes
     write_json(document)
 
 
-def _say(result: JobResult, tokens: str) -> None:
+def _print_statistics(result: JobResult, tokens: str) -> None:
     """Prints the one-line job statistics for ``-v``. ``tokens`` is the unit to show: "words" or "records"."""
     from mrcore.cli.jobs.foreground import fallback_remark
 

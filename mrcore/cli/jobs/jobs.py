@@ -13,20 +13,20 @@ import time
 from mrcore.cli.arguments.input_options import add_store
 from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.printing.output import check_open, write_note, write_out
-from mrcore.cli.printing.tables import clock, progress_text
+from mrcore.cli.printing.tables import format_elapsed, progress_text
 from mrcore.errors import UsageError, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.cli.jobs.jobs_list import Listed
+    from mrcore.cli.jobs.jobs_list import JobRow
     from mrcore.storage.job_history.history_reader import JobSummary, StoredJob
 
 _STATES = ("queued", "running", "succeeded", "failed", "cancelled", "interrupted", "crashed", "detached")
 # The defaults of --limit: first for an unfiltered list on a terminal, then for all other cases.
-LATEST = 20
-LISTED = 200
+TERMINAL_LIST_LIMIT = 20
+DEFAULT_LIST_LIMIT = 200
 WAIT_S = 5.0
 POLL_S = 0.05
 
@@ -60,7 +60,7 @@ def add_parser(verbs: Commands) -> None:
         "--limit",
         type=int,
         metavar="N",
-        help=f"list the newest N jobs (default: {LISTED}; {LATEST} in a table on a terminal, without a filter)",
+        help=f"list the newest N jobs (default: {DEFAULT_LIST_LIMIT}; {TERMINAL_LIST_LIMIT} in a table on a terminal, without a filter)",
     )
     list_parser.add_argument("--state", choices=_STATES, metavar="STATE", help="only jobs in this state")
     list_parser.add_argument(
@@ -93,13 +93,13 @@ def add_parser(verbs: Commands) -> None:
     for action in (show, logs, cancel, watch, output, resume):
         action.add_argument("job", metavar="JOB", help="a job ID, a prefix of the ID or of its last part, or 'last'")
     for action in (list_parser, show, logs, cancel, watch, output, resume):
-        action.set_defaults(run=_here_or_served(action.get_default("run")))
+        action.set_defaults(run=_local_or_service(action.get_default("run")))
         action.add_argument("--server", metavar="URL", help="query this service (default: $MRCORE_SERVER)")
         action.add_argument("--token-file", metavar="FILE", help="file with a service token")
         add_verbose(action)
 
 
-def _here_or_served(run_local: Callable[[argparse.Namespace, set[int]], int]) -> Callable[..., int]:
+def _local_or_service(run_local: Callable[[argparse.Namespace, set[int]], int]) -> Callable[..., int]:
     """Returns a handler that validates the shared options, then calls ``run_local`` or queries a service."""
 
     def run(arguments: argparse.Namespace, closed: set[int]) -> int:
@@ -107,17 +107,19 @@ def _here_or_served(run_local: Callable[[argparse.Namespace, set[int]], int]) ->
             raise UsageError(f"--wait out of range: {arguments.wait}: write 0 or more seconds")
         if getattr(arguments, "limit", 1) is None:
             is_plain = os.isatty(1) and not (arguments.state or arguments.search or arguments.json)
-            arguments.limit = LATEST if is_plain else LISTED
+            arguments.limit = TERMINAL_LIST_LIMIT if is_plain else DEFAULT_LIST_LIMIT
         if getattr(arguments, "limit", 1) < 1:
             raise UsageError(f"invalid --limit {arguments.limit}: write 1 or more")
         needs_service = arguments.token_file or getattr(arguments, "keep", False) or getattr(arguments, "output", None)
         is_served = arguments.server or os.environ.get("MRCORE_SERVER") or needs_service
-        return (_run_served if is_served or _may_wait(getattr(arguments, "job", "")) else run_local)(arguments, closed)
+        return (_run_served if is_served or _may_be_queued(getattr(arguments, "job", "")) else run_local)(
+            arguments, closed
+        )
 
     return run
 
 
-def _may_wait(job_id: str) -> bool:
+def _may_be_queued(job_id: str) -> bool:
     """Whether the job may be queued in a local service: one is running, and the full ID has no record yet."""
     from mrcore.storage.job_history.history_files import ID
     from mrcore.storage.job_history.history_reader import job_by_id
@@ -176,9 +178,9 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
     elif jobs:
         from mrcore.cli.jobs.jobs_list import print_jobs
 
-        if len(jobs) == arguments.limit == LATEST and os.isatty(1):
-            write_note(f"mrcore: showing the latest {LATEST} jobs: --limit N lists more")
-        print_jobs(["ID", "STATE", "ELAPSED", "WHAT"], [_listed(job) for job in jobs])
+        if len(jobs) == arguments.limit == TERMINAL_LIST_LIMIT and os.isatty(1):
+            write_note(f"mrcore: showing the latest {TERMINAL_LIST_LIMIT} jobs: --limit N lists more")
+        print_jobs(["ID", "STATE", "ELAPSED", "WHAT"], [_list_row(job) for job in jobs])
     elif words or arguments.state:
         write_note("mrcore: no job matches the filter")
     else:
@@ -259,9 +261,9 @@ _ENDED = {
 }  # fmt: skip
 
 
-def _listed(job: JobSummary) -> Listed:
+def _list_row(job: JobSummary) -> JobRow:
     """Converts a job summary to a row of ``mrcore jobs list``."""
-    from mrcore.cli.jobs.jobs_list import Listed
+    from mrcore.cli.jobs.jobs_list import JobRow
     from mrcore.storage.job_history.history_reader import job_by_id, text_of
 
     metadata = record.about if (record := job_by_id(job.id)) else {}
@@ -273,4 +275,4 @@ def _listed(job: JobSummary) -> Listed:
         name = argv[1]  # the record names every multi-stage job "run"
     progress = f" {progress_text(job.tasks)}" if job.state == "running" and job.tasks else ""
     file_count = count if type(count := metadata.get("inputs")) is int else 0
-    return Listed((job.id, job.state + progress, clock(job.elapsed_s), name), paths, job.output, file_count)
+    return JobRow((job.id, job.state + progress, format_elapsed(job.elapsed_s), name), paths, job.output, file_count)

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from mrcore.service.messages import Job
 
-LOOK_S = 0.2
+POLL_INTERVAL_S = 0.2
 
 
 def watch(record: StoredJob) -> None:
@@ -32,7 +32,7 @@ def watch(record: StoredJob) -> None:
     def states() -> Iterator[Job]:
         while (job := job_of(StoredJob(record.id, record.folder))).state == RUNNING:
             yield job
-            time.sleep(LOOK_S)
+            time.sleep(POLL_INTERVAL_S)
 
     show_states(states(), shows=True)
     if (job := detail_of(record)).state != "succeeded":

@@ -49,7 +49,7 @@ def print_logs(job: StoredJob, task: str | None, *, failed: bool) -> None:
         matches_task = _matcher(task, replay)
         attempts = [attempt for attempt in attempts if matches_task(attempt)]
         if not attempts:
-            raise UsageError(f"no task {shown(task)} in job {job.id}: {_tasks_there_are(replay)}")
+            raise UsageError(f"no task {shown(task)} in job {job.id}: {_describe_task_ranges(replay)}")
     if failed:
         has_ended = job.state != "running"
         attempts = [
@@ -125,7 +125,7 @@ def _matcher(task: str, replay: Replay) -> Callable[[Attempt], bool]:
     return matches
 
 
-def _tasks_there_are(replay: Replay) -> str:
+def _describe_task_ranges(replay: Replay) -> str:
     """Returns the job's range of task names in each phase, for the error about an unknown task."""
     phases = {phase.name: max(a.task for a in phase.attempts) for phase in replay.phases if phase.attempts}
     if not phases:

@@ -10,7 +10,7 @@ import sys
 import msgspec
 
 from mrcore.cli.printing.output import write_note, write_out, write_pieces
-from mrcore.cli.printing.tables import clock, progress_text, table
+from mrcore.cli.printing.tables import format_elapsed, progress_text, table
 from mrcore.client.client import Client
 from mrcore.client.handle import ServedHandle, error_of, progress_of
 from mrcore.errors import UsageError, shown
@@ -107,10 +107,14 @@ def _list(client: Client, arguments: argparse.Namespace) -> None:
     if arguments.json:
         write_pieces([msgspec.json.encode(jobs), b"\n"])
     elif jobs:
-        from mrcore.cli.jobs.jobs_list import Listed, print_jobs
+        from mrcore.cli.jobs.jobs_list import JobRow, print_jobs
 
         rows = [
-            Listed((job.id, _state(job), clock(job.seconds), job.owner or "-", job.name), job.inputs, job.output or "")
+            JobRow(
+                (job.id, _state(job), format_elapsed(job.seconds), job.owner or "-", job.name),
+                job.inputs,
+                job.output or "",
+            )
             for job in jobs
         ]
         print_jobs(["ID", "STATE", "ELAPSED", "OWNER", "WHAT"], rows)
@@ -128,7 +132,7 @@ def _phases(job: Job) -> str:
     return progress_text({phase.name: (int(phase.percent), 100) for phase in job.phases})
 
 
-def _what(job: Job) -> str:
+def _describe_command(job: Job) -> str:
     """Returns a job's name, inputs and output as one line."""
     return shown(" ".join([job.name, *job.inputs, *(["-o", job.output] if job.output else [])]))
 
@@ -138,14 +142,14 @@ def _lines(job: JobDetail) -> list[str]:
     facts = {
         "error": job.error,
         "waits": job.pending_reason,
-        "what": _what(job),
+        "what": _describe_command(job),
         "owner": job.owner,
         "submitted": job.submitted,
         "progress": _phases(job),
         "resumes": job.resumes,
         "command": " ".join(job.command),
     }
-    lines = [f"job {job.id}: {job.state}, {clock(job.seconds)}"]
+    lines = [f"job {job.id}: {job.state}, {format_elapsed(job.seconds)}"]
     lines += [f"  {name:<12}  {shown(value)}" for name, value in facts.items() if value]
     if job.counters:
         lines += ["", *table(("counter", "value"), [(shown(name), f"{n:,}") for name, n in job.counters.items()])]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import collections
 
 from mrcore.base.ids import step_name
-from mrcore.cli.printing.tables import clock, progress_text, table
+from mrcore.cli.printing.tables import format_elapsed, progress_text, table
 from mrcore.errors import shown
 from mrcore.storage.job_history.history_replay import COMMITTED, NUMBERS, replay_of
 
@@ -19,11 +19,13 @@ if TYPE_CHECKING:
 # How many of the slowest attempts are listed.
 SLOWEST = 5
 ERRORS_MAX = 5  # the maximum number of distinct errors in the text output
-_PLACED = ("t", "tasks", "outcome", "error", "counters", "history_error")  # entries of status.json shown elsewhere
-_BELOW = ("traceback", "failed", "speculative")  # entries that the text shows in other places
-_NO_FACTS = ("format", "version", "id", "plan", "served")  # entries of job.json that only --json has
-_LOSSES = ("failed", "lost", "cancelled", "discarded")
-_COLUMNS = ("tasks", "committed", "attempts", "retries", *_LOSSES, "speculative")  # columns of the table of phases
+# Entries of status.json shown elsewhere.
+_STATUS_KEYS_SHOWN_ELSEWHERE = ("t", "tasks", "outcome", "error", "counters", "history_error")
+_KEYS_SHOWN_BELOW = ("traceback", "failed", "speculative")  # entries that the text shows in other places
+_JSON_ONLY_KEYS = ("format", "version", "id", "plan", "served")  # entries of job.json that only --json has
+_UNCOMMITTED_OUTCOMES = ("failed", "lost", "cancelled", "discarded")
+# Columns of the table of phases.
+_COLUMNS = ("tasks", "committed", "attempts", "retries", *_UNCOMMITTED_OUTCOMES, "speculative")
 
 
 def describe(job: StoredJob) -> dict[str, Any]:
@@ -56,7 +58,7 @@ def describe(job: StoredJob) -> dict[str, Any]:
         "errors": dict(errors.most_common()),
         "evictions": [note.text for attempt in replay.attempts for note in attempt.notes if note.kind == "evicted"],
         "counters": counters if isinstance(counters, dict) else replay.counters,
-        "status": {name: value for name, value in status.items() if name not in _PLACED},
+        "status": {name: value for name, value in status.items() if name not in _STATUS_KEYS_SHOWN_ELSEWHERE},
         "damage": damage
         + (["the job's history reached its size limit, so some events were left out"] if replay.left_out else []),
     }
@@ -76,7 +78,7 @@ def _phase(phase: Phase) -> dict[str, Any]:
         "committed": len({attempt.task for attempt in attempts if attempt.outcome == COMMITTED}),
         "attempts": len(attempts),
         "retries": len(regular_tasks) - len(set(regular_tasks)),
-        **{outcome: outcomes[outcome] for outcome in _LOSSES},
+        **{outcome: outcomes[outcome] for outcome in _UNCOMMITTED_OUTCOMES},
         "speculative": len(attempts) - len(regular_tasks),
         "start_s": phase.start_ns / 1e9,
         "seconds": (phase.end_ns - phase.start_ns) / 1e9,
@@ -121,10 +123,10 @@ def _attempt(attempt: Attempt, replay: Replay) -> dict[str, Any]:
 
 def show_lines(details: dict[str, Any]) -> list[str]:
     """Formats the result of :func:`describe` as lines of text."""
-    facts = {name: value for name, value in details["about"].items() if name not in _NO_FACTS}
+    facts = {name: value for name, value in details["about"].items() if name not in _JSON_ONLY_KEYS}
     facts = ({"error": details["error"]} if details["error"] else {}) | facts
     facts |= ({"progress": progress_text(details["tasks"])} if details["tasks"] else {}) | _status(details)
-    lines = [f"job {details['id']}: {details['state']}, {clock(details['elapsed_s'])}"]
+    lines = [f"job {details['id']}: {details['state']}, {format_elapsed(details['elapsed_s'])}"]
     lines += [f"  {shown(name):<12}  {value if name == 'pid' else _value(value)}" for name, value in facts.items()]
     if details["phases"]:
         rows = [
@@ -179,7 +181,7 @@ def _status(details: dict[str, Any]) -> dict[str, Any]:
     """Returns the entries of the job's last status to display. For a running job, these include slow records."""
     is_running = details["state"] == "running"
     # `workers` is the current number of workers, which is meaningless once the job has ended.
-    hidden_keys: tuple[str, ...] = ("stage", "share", "slow", "phase", "operators", *_BELOW)
+    hidden_keys: tuple[str, ...] = ("stage", "share", "slow", "phase", "operators", *_KEYS_SHOWN_BELOW)
     hidden_keys += () if is_running else ("workers", "said", "waits")
     status = {name: value for name, value in details["status"].items() if name not in hidden_keys and value != ""}
     slow = details["status"].get("slow")
@@ -187,7 +189,7 @@ def _status(details: dict[str, Any]) -> dict[str, Any]:
         for entry in slow:
             if isinstance(entry, list) and len(entry) == 4 and isinstance(entry[3], int | float):
                 task, path, offset, seconds = entry
-                status[f"{task} is"] = f"at one record for {clock(seconds)}: {path}, byte {offset}"
+                status[f"{task} is"] = f"at one record for {format_elapsed(seconds)}: {path}, byte {offset}"
     return status
 
 

@@ -13,7 +13,7 @@ from mrcore.base.notes import note
 from mrcore.base.tuples import NamedTuple
 from mrcore.base.urls import is_url
 from mrcore.cli.arguments.input_options import input_paths
-from mrcore.cli.arguments.options import add_common, add_verb, check_streams, options_of, settle_output
+from mrcore.cli.arguments.options import add_common, add_verb, check_input_and_output, options_of, resolve_dash_output
 from mrcore.cli.arguments.server_options import add_server_output, names_server
 from mrcore.cli.parser import Commands
 from mrcore.cli.printing.output import check_open
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from types import ModuleType
     from typing import Any, TypeVar
 
-    from mrcore.cli.stop_requests import Requests
+    from mrcore.cli.stop_requests import StopRequests
     from mrcore.dataflow.sink import Sink
     from mrcore.plan.nodes import Node
     from mrcore.plan.options import Options, TaskResources
@@ -80,13 +80,13 @@ def add_parser(verbs: Commands) -> None:
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs ``mrcore run`` and returns the exit status."""
-    settle_output(arguments)
-    check_streams(arguments, closed)
+    resolve_dash_output(arguments)
+    check_input_and_output(arguments, closed)
     if arguments.requests.is_installed:
-        own_process(arguments)
+        prepare_for_user_code(arguments)
     _start_workers(arguments)
     from mrcore.cli.jobs.graph_run import perform, report, sink_and_graph
-    from mrcore.dataflow.lineage import call_on
+    from mrcore.dataflow.lineage import replayable_call
     from mrcore.plan.reader_flags import naming_arguments
     from mrcore.storage.inputs.attachments import attachments_of, variables_set
 
@@ -104,7 +104,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         options = options_of(arguments)._replace(task=job.resources, attachments=attachments)
         return graph, options, None if arguments.dry_run else perform(graph, options, arguments, sink, may_log=True)
 
-    with prints_are_notes() as stdout, naming_arguments():
+    with redirect_stdout_to_stderr() as stdout, naming_arguments():
         with variables_set({} if attachments is None else attachments.variables()):
             job = load_job(arguments)
         is_single = arguments.single
@@ -113,10 +113,10 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         except MrcoreError as error:
             # To retry with wider column types, replay the calls that built the dataset, without rerunning the user's
             # code.
-            if (planning := call_on(_job_of, (job.made, job.name, (), False), {})) is None:
+            if (planning := replayable_call(_job_of, (job.made, job.name, (), False), {})) is None:
                 raise
             arguments.single = is_single  # the first run changed it, based on the output's name
-            graph, options, result = planning.retry(error, lambda job: run_job(_adapted(job, arguments), stdout))
+            graph, options, result = planning.retry(error, lambda job: run_job(_apply_options(job, arguments), stdout))
     with naming_arguments():
         report(graph, options, arguments, result)
     return 0
@@ -165,7 +165,7 @@ def _start_workers(arguments: argparse.Namespace) -> None:
     start_for_functions(arguments.paths, arguments.workers)
 
 
-def own_process(arguments: argparse.Namespace) -> None:
+def prepare_for_user_code(arguments: argparse.Namespace) -> None:
     """Prepares this process to run user code that may start subprocesses.
 
     Subprocesses inherit neither mrcore's signal handlers nor its standard input, and end when this process exits. If
@@ -173,13 +173,13 @@ def own_process(arguments: argparse.Namespace) -> None:
     """
     import signal
 
-    from mrcore.executors.forked import SignalsGivenBack
+    from mrcore.executors.forked import ForkSignalReset
     from mrcore.executors.process_tree import adopt_all
     from mrcore.storage.filesystem.files import reading
     from mrcore.storage.inputs import standard_input
 
-    requests: Requests = arguments.requests
-    SignalsGivenBack(requests.is_handler, (signal.SIGALRM,))
+    requests: StopRequests = arguments.requests
+    ForkSignalReset(requests.is_handler, (signal.SIGALRM,))
     with contextlib.suppress(OSError):  # some systems cannot adopt orphaned processes
         requests.at_end += [_end_workers, adopt_all()]
         for cleanup in requests.at_end[::-1]:  # these run after any atexit handlers that the job registers
@@ -197,7 +197,7 @@ def _end_workers() -> None:
 
 
 @contextlib.contextmanager
-def prints_are_notes() -> Iterator[int]:
+def redirect_stdout_to_stderr() -> Iterator[int]:
     """Redirects standard output to standard error, so that user code and its subprocesses cannot corrupt the result.
 
     Yields a descriptor for the original standard output.
@@ -251,10 +251,10 @@ def load_job(arguments: argparse.Namespace) -> LoadedJob:
     )
     if is_map_only:
         arguments.reducers = None  # there is a part file for each split
-    return _adapted(job, arguments)
+    return _apply_options(job, arguments)
 
 
-def _adapted(job: LoadedJob, arguments: argparse.Namespace) -> LoadedJob:
+def _apply_options(job: LoadedJob, arguments: argparse.Namespace) -> LoadedJob:
     """Checks a job against the options of the command, and applies those that change its plan."""
     from mrcore.plan.nodes import Curate, Verify
     from mrcore.plan.properties import element_type
@@ -351,12 +351,12 @@ def make_job(
     path, name, module = _module_of(arguments, wants_class=wants_class)
     if wants_class:
         _check_base(module, name, path, is_default)
-    definition = _find(module, name, path, is_default)
-    is_job = not name or name in _names(module) or (isinstance(definition, type) and is_default(definition))
+    definition = _find_definition(module, name, path, is_default)
+    is_job = not name or name in _job_names(module) or (isinstance(definition, type) and is_default(definition))
     if getattr(arguments, "is_distrusted", False) and not is_job:
         raise UsageError(
             f"{name} is not a job: name a class or function defined in {shown(path)}, which has "
-            f"{', '.join(_names(module)) or 'none'}"
+            f"{', '.join(_job_names(module)) or 'none'}"
         )
     name = getattr(definition, "__name__", name)
     with UserCode(lambda: f"while {name} of {shown(path)} was called"):
@@ -379,7 +379,7 @@ def make_job(
 def load_definition(arguments: argparse.Namespace, is_default: Callable[[object], bool]) -> Callable[..., Any]:
     """Loads a job file, and returns the class or function that the user named, without calling it."""
     path, name, module = _module_of(arguments)
-    return _find(module, name, path, is_default)
+    return _find_definition(module, name, path, is_default)
 
 
 def _module_of(arguments: argparse.Namespace, *, wants_class: bool = False) -> tuple[str, str, ModuleType]:
@@ -389,7 +389,7 @@ def _module_of(arguments: argparse.Namespace, *, wants_class: bool = False) -> t
     from mrcore.storage.inputs.source_file import is_stream, read_source
 
     path, name = _job_and_name(arguments)
-    # A here-document; own_process() moved standard input to another descriptor.
+    # A here-document; prepare_for_user_code() moved standard input to another descriptor.
     if standard_input.is_named(os.fsencode(path)):
         path = f"/dev/fd/{standard_input.descriptor()}"
     if not os.path.exists(path) or os.path.isdir(path):
@@ -465,7 +465,9 @@ def _load(path: str, source: bytes, arguments: list[str], *, has_name: bool) -> 
     )
 
 
-def _find(module: ModuleType, name: str, path: str, is_default: Callable[[object], bool]) -> Callable[..., Any]:
+def _find_definition(
+    module: ModuleType, name: str, path: str, is_default: Callable[[object], bool]
+) -> Callable[..., Any]:
     """Returns the class or function ``name`` of a job module or, without a name, its only default job.
 
     Raises:
@@ -474,7 +476,7 @@ def _find(module: ModuleType, name: str, path: str, is_default: Callable[[object
     if name:
         attribute = getattr(module, name, None)
         if not callable(attribute):
-            candidates = _names(module) + [job.__name__ for job in _defaults(module, is_default)]
+            candidates = _job_names(module) + [job.__name__ for job in _defaults(module, is_default)]
             candidates = list(dict.fromkeys(candidates))
             hint = f"it has {', '.join(candidates)}" if candidates else "it has no class or function of its own"
             raise UsageError(f"no class or function {name!r}: {shown(path)}: {hint}{did_you_mean(name, candidates)}")
@@ -484,7 +486,7 @@ def _find(module: ModuleType, name: str, path: str, is_default: Callable[[object
     if len(jobs) == 1:
         return jobs[0]
     file = shown(path)
-    names = [name for name, value in vars(module).items() if any(value is job for job in jobs)] or _names(module)
+    names = [name for name, value in vars(module).items() if any(value is job for job in jobs)] or _job_names(module)
     if not names:
         raise UsageError(f"no job: {file} has no class or function: see 'mrcore help run' for how to write a job")
     if len(names) == 1:
@@ -500,7 +502,7 @@ def _defaults(module: ModuleType, is_default: Callable[[object], bool]) -> list[
     return [value for value in values if value.__module__ == module.__name__]
 
 
-def _names(module: ModuleType) -> list[str]:
+def _job_names(module: ModuleType) -> list[str]:
     """Returns the names of the public functions and MapReduce classes that the module itself defines."""
     from types import FunctionType
 

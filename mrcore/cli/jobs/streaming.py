@@ -30,7 +30,7 @@ A COMMAND runs without a shell: it is split at spaces and quotes, and | is an or
 The memory budget covers mrcore's processes, not the programs. An attempt fails if its program exits with a status other
 than 0, is silent for mapreduce.task.timeout (10 minutes), floods standard error, or leaves processes behind.
 """
-_SEVERAL = ("-input", "-file", "-cacheFile", "-cacheArchive")  # take all words up to the next option
+_MULTI_VALUE_FLAGS = ("-input", "-file", "-cacheFile", "-cacheArchive")  # take all words up to the next option
 _PROPERTIES = {  # options that set a property and override -D
     "-numReduceTasks": ("N", "part files (default: 1); 0: map tasks write them, unsorted"),
     "-partitioner": ("NAME", "HashPartitioner (default) or KeyFieldBasedPartitioner"),
@@ -154,7 +154,7 @@ def parse(parser: Parser, words: Sequence[str]) -> argparse.Namespace:
                 parser.error(f"{flag} is given twice: remove one")
             seen_flags.append(flag)
             normalized.append(f"{flag}={value if equals else remaining.pop()}")
-            while flag in _SEVERAL and remaining and not remaining[-1].startswith("-"):
+            while flag in _MULTI_VALUE_FLAGS and remaining and not remaining[-1].startswith("-"):
                 normalized.append(f"{flag}={remaining.pop()}")
     arguments = parser.parse_args(normalized)
     for flag, is_missing in (("-input PATH", not arguments.inputs), ("-output DIR", not arguments.output)):
@@ -176,7 +176,7 @@ def _refuse_word(parser: Parser, word: str) -> None:
     parser.error(f"unknown option {shown(word)}{did_you_mean(word, parser._option_string_actions)}")
 
 
-def without_values(command: Sequence[str]) -> tuple[str, ...]:
+def redact_command(command: Sequence[str]) -> tuple[str, ...]:
     """Returns a command line for the job's history, without the values of ``-cmdenv`` and of secret properties."""
     words = []
     for before, word in zip(["", *command], command, strict=False):
@@ -192,6 +192,6 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs ``mrcore streaming`` and returns the exit status."""
     from mrcore.cli.jobs.streaming_run import run_streaming
 
-    arguments.command = without_values(arguments.command)
+    arguments.command = redact_command(arguments.command)
     run_streaming(arguments)
     return 0

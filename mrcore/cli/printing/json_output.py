@@ -26,7 +26,7 @@ def write_json(content: object) -> None:
     Raises:
         BrokenPipeError, OutputExistsError, DiskFullError: as for :func:`mrcore.cli.printing.output.write_out`.
     """
-    write_out(json.dumps(_strict(content)))
+    write_out(json.dumps(_to_json_value(content)))
 
 
 def json_of_bytes(text: bytes) -> str | dict[str, str]:
@@ -46,7 +46,7 @@ def json_of_paths(paths: Sequence[str]) -> dict[str, list[str]]:
     return entries
 
 
-def _strict(content: object) -> object:
+def _to_json_value(content: object) -> object:
     """Returns ``content`` with all nested bytes and lone surrogates converted to valid JSON values."""
     if isinstance(content, bytes):
         return json_of_bytes(content)
@@ -54,7 +54,7 @@ def _strict(content: object) -> object:
         return plain_text(content)
     if isinstance(content, dict):
         entries: Mapping[object, object] = content
-        return {plain_text(str(key)): _strict(value) for key, value in entries.items()}
+        return {plain_text(str(key)): _to_json_value(value) for key, value in entries.items()}
     if isinstance(content, list | tuple):
-        return [_strict(value) for value in content]
+        return [_to_json_value(value) for value in content]
     return content

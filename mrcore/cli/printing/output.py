@@ -30,7 +30,7 @@ def write_out(*lines: str, is_raw: bool = False) -> None:
             _print(escape_controls(line) if escapes else line)
         sys.stdout.flush()
     except OSError as error:
-        raise _unwritten(error) from error
+        raise _handle_write_error(error) from error
 
 
 def _print(line: str) -> None:
@@ -54,10 +54,10 @@ def write_pieces(pieces: Iterable[bytes], *, is_raw: bool = False) -> None:
             sys.stdout.buffer.write(piece)
             sys.stdout.buffer.flush()
         except OSError as error:
-            raise _unwritten(error) from error
+            raise _handle_write_error(error) from error
 
 
-def _unwritten(error: OSError) -> Exception:
+def _handle_write_error(error: OSError) -> Exception:
     """Discards further standard output after a failed write, and returns the exception to raise."""
     discard_output(1)
     if isinstance(error, BrokenPipeError):

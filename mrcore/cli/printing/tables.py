@@ -25,7 +25,7 @@ def table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> list[str]:
     ]
 
 
-def clock(seconds: float) -> str:
+def format_elapsed(seconds: float) -> str:
     """Returns a duration in a readable form: ``0.3 s``, ``4 min 05 s``, ``2 h 03 min``."""
     if seconds < 60:
         return f"{seconds:.1f} s"

@@ -6,7 +6,7 @@ import argparse
 import re
 
 from mrcore.cli.arguments.options import add_common, add_verb
-from mrcore.cli.arguments.row_options import add_folders, add_rows, rows_of
+from mrcore.cli.arguments.row_options import add_partition_by, add_rows, rows_of
 from mrcore.cli.arguments.server_options import add_server_output
 from mrcore.cli.parser import Commands
 from mrcore.cli.rows.row_steps import (
@@ -50,7 +50,7 @@ aggregates (write NAME=AGGREGATE to name the result column):
   collect:COLUMN               all values, in input order
 
 {CONDITIONS_HELP}"""
-_NO_NUMBERS = ("string", "bool", "date", "timestamp", "binary")
+_NON_NUMERIC_TYPES = ("string", "bool", "date", "timestamp", "binary")
 
 
 def add_parser(verbs: Commands) -> None:
@@ -89,7 +89,7 @@ def add_parser(verbs: Commands) -> None:
         help="keep the K groups with the largest --sort aggregate (default: the first); with :asc, the smallest",
     )
     add_rows(parser)
-    add_folders(parser)
+    add_partition_by(parser)
     add_common(parser)
     add_server_output(parser)
 
@@ -104,7 +104,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         raise UsageError("aggregate requires --agg: write --agg count,sum:COLUMN")
     if arguments.top is not None and arguments.top < 1:
         raise UsageError(f"invalid --top {arguments.top}: write 1 or more")
-    named_aggregates = [_result_of(term.strip()) for option in arguments.agg for term in option.split(",")]
+    named_aggregates = [_parse_aggregate(term.strip()) for option in arguments.agg for term in option.split(",")]
     results = dict(named_aggregates)
     if len(results) < len(named_aggregates):
         names = [name for name, _ in named_aggregates]
@@ -193,7 +193,7 @@ def _check_numbers(rows: Node, results: dict[str, Any]) -> None:
         if definition.takes_two_columns:
             names.append(second_column)
         for column in [schema[name] for name in names if name in schema]:
-            if column.type in _NO_NUMBERS and not (column.numbers or column.unseen):
+            if column.type in _NON_NUMERIC_TYPES and not (column.numbers or column.unseen):
                 remedy = "choose another column, or an aggregate such as count, distinct, min or max"
                 source = schema.field(column.name).lineage.first.source
                 is_typed_file = isinstance(source, Table) and isinstance(source.form, Columnar)
@@ -206,7 +206,7 @@ def _check_numbers(rows: Node, results: dict[str, Any]) -> None:
                 raise UsageError(f"{problem}: {reason or remedy}") from None
 
 
-def _result_of(text: str) -> tuple[str, Any]:
+def _parse_aggregate(text: str) -> tuple[str, Any]:
     """Parses ``[NAME=]FUNCTION[:COLUMN[:ARGUMENT]]`` into the result column's name and the aggregate."""
     from mrcore.engine.aggregates.registry import AGGREGATES
 

@@ -56,7 +56,16 @@ _PRODUCTS = {"*": operator.mul, "/": operator.truediv, "%": operator.mod}
 FUNCTIONS = ("abs", "length", "lower", "upper", "date", "year", "month", "day", "hour", "minute")
 """Methods of :class:`Expr` without arguments."""
 _KEYWORDS = ("and", "or", "not", "is", "in", "like", "ilike", "between", "null")
-_INSTEAD = {"&&": "and", "&": "and", "||": "or", "|": "or", "!": "not", "~": "not, or like", "[": "(", "]": ")"}
+_OPERATOR_SUGGESTIONS = {
+    "&&": "and",
+    "&": "and",
+    "||": "or",
+    "|": "or",
+    "!": "not",
+    "~": "not, or like",
+    "[": "(",
+    "]": ")",
+}
 
 
 class _Token(NamedTuple):
@@ -84,7 +93,7 @@ def parse_condition(
     Raises:
         UsageError: the condition is invalid. The message gives the character position.
     """
-    return _Parser(text, columns, check, may_have_more).whole()
+    return _Parser(text, columns, check, may_have_more).parse()
 
 
 def partition_conditions(texts: Iterable[str], partitions: Table) -> list[Expression]:
@@ -122,16 +131,16 @@ class _Parser:
         self._may_have_more = has_more
         tokens = [_Token(str(match.lastgroup), match[0], match.start()) for match in _TOKEN.finditer(text)]
         # A stack of the unconsumed tokens, with the next one on top.
-        self._left = [_Token("end", "", len(text)), *reversed(tokens)]
+        self._tokens = [_Token("end", "", len(text)), *reversed(tokens)]
         self._depth = 0
 
-    def whole(self) -> Expr:
+    def parse(self) -> Expr:
         """Parses and type-checks the entire condition."""
         first = self._next
         expression = self._condition()
         if self._next.kind != "end":
             raise self._expected("a comparison, 'and', 'or' or the end")
-        self._at(first, self._check, expression)
+        self._call_with_position(first, self._check, expression)
         return expression
 
     def _condition(self) -> Expr:
@@ -141,29 +150,29 @@ class _Parser:
         return self._chain(self._negation, {"and": operator.and_})
 
     def _negation(self) -> Expr:
-        return ~self._nested(self._negation) if self._take("not") else self._predicate()
+        return ~self._nested(self._negation) if self._accept("not") else self._predicate()
 
     def _predicate(self) -> Expr:
         """Parses a comparison, an IS NULL, IN, LIKE or BETWEEN test, or a bare arithmetic expression."""
         first = self._next
         left = self._sum()
-        if self._take("is"):
-            is_negated = self._take("not")
-            self._need("null")
+        if self._accept("is"):
+            is_negated = self._accept("not")
+            self._require("null")
             predicate = left.is_null()
         else:
-            is_negated = self._take("not")
-            if not is_negated and (sign := self._take(*_COMPARISONS)):
+            is_negated = self._accept("not")
+            if not is_negated and (sign := self._accept(*_COMPARISONS)):
                 predicate = _COMPARISONS[sign](left, self._operand())
-            elif self._take("in"):
-                predicate = self._at(first, left.is_in, self._list())
-            elif self._take("like"):
+            elif self._accept("in"):
+                predicate = self._call_with_position(first, left.is_in, self._list())
+            elif self._accept("like"):
                 predicate = left.like(self._operand())
-            elif self._take("ilike"):
+            elif self._accept("ilike"):
                 predicate = left.lower().like(self._operand().lower())
-            elif self._take("between"):
+            elif self._accept("between"):
                 lower_bound = self._operand()
-                self._need("and")
+                self._require("and")
                 predicate = left.between(lower_bound, self._operand())
             elif is_negated:
                 raise self._expected("'in', 'like' or 'between'")
@@ -171,22 +180,22 @@ class _Parser:
                 return left
         if first.kind == "text" and first.content in self._columns and not columns_in(predicate.made):
             raise self._error(first, "text in single quotes is a value: put a column name in double quotes")
-        self._at(first, self._check, predicate)
+        self._call_with_position(first, self._check, predicate)
         return ~predicate if is_negated else predicate
 
     def _list(self) -> list[Any]:
         """Parses the list after IN. Returns literals as plain values, so that ``is_in`` can build a set."""
-        self._need("(")
+        self._require("(")
         values = [self._operand()]
-        while self._take(","):
+        while self._accept(","):
             values.append(self._operand())
-        self._need(")")
+        self._require(")")
         return [getattr(operand.made, "value", operand) for operand in values]
 
     def _operand(self) -> Expr:
         """Parses the right side of a comparison, where double-quoted text is a string unless it names a column."""
         if self._next.kind == "quoted" and self._next.content not in self._columns:
-            return lit(self._left.pop().content)
+            return lit(self._tokens.pop().content)
         return self._sum()
 
     def _sum(self) -> Expr:
@@ -197,11 +206,11 @@ class _Parser:
 
     def _value(self) -> Expr:
         """Parses a literal, a column, a function call, a unary minus or a parenthesized condition."""
-        if self._take("-"):
+        if self._accept("-"):
             return self._number("-") if self._next.kind == "number" else -self._nested(self._value)
-        if self._take("("):
+        if self._accept("("):
             expression = self._nested(self._condition)
-            self._need(")")
+            self._require(")")
             return expression
         token = self._next
         word = self._next.text.lower()
@@ -211,7 +220,7 @@ class _Parser:
             raise self._error(token, "a comparison with null is never true: write 'is null' or 'is not null'")
         if token.kind in ("sign", "end") or (word in _KEYWORDS and token.text not in self._columns):
             raise self._expected("a column or a value")
-        self._left.pop()
+        self._tokens.pop()
         if token.kind in ("text", "time"):
             return lit(token.content)
         if token.kind == "word" and self._next.text == "(":
@@ -229,15 +238,17 @@ class _Parser:
 
     def _number(self, sign: str) -> Expr:
         """Consumes a number token and returns it as a literal. ``sign`` is "-" or ""."""
-        token = self._left.pop()
+        token = self._tokens.pop()
         text = sign + token.text
-        literal: Expr = self._at(token, lit, int(text) if token.text.isdecimal() and len(text) < 40 else float(text))
+        literal: Expr = self._call_with_position(
+            token, lit, int(text) if token.text.isdecimal() and len(text) < 40 else float(text)
+        )
         return literal
 
     def _chain(self, parse_operand: Callable[[], Expr], operators: Mapping[str, Callable[[Expr, Expr], Expr]]) -> Expr:
         """Parses operands joined by left-associative ``operators``."""
         expression = parse_operand()
-        while sign := self._take(*operators):
+        while sign := self._accept(*operators):
             expression = operators[sign](expression, parse_operand())
         return expression
 
@@ -252,18 +263,18 @@ class _Parser:
 
     @property
     def _next(self) -> _Token:
-        return self._left[-1]
+        return self._tokens[-1]
 
-    def _take(self, *candidates: str) -> str:
+    def _accept(self, *candidates: str) -> str:
         """Consumes and returns the next token if it is one of these keywords or signs; otherwise returns ''."""
-        return self._left.pop().text.lower() if self._next.text.lower() in candidates else ""
+        return self._tokens.pop().text.lower() if self._next.text.lower() in candidates else ""
 
-    def _need(self, text: str) -> None:
+    def _require(self, text: str) -> None:
         """Consumes the keyword or operator ``text``, or raises UsageError if the next token is different."""
-        if not self._take(text):
+        if not self._accept(text):
             raise self._expected(repr(text))
 
-    def _at(self, token: _Token, function: Callable[[Any], Any], argument: object) -> Any:
+    def _call_with_position(self, token: _Token, function: Callable[[Any], Any], argument: object) -> Any:
         """Returns ``function(argument)``. If that raises UsageError, adds the position of ``token`` to the message."""
         try:
             return function(argument)
@@ -283,7 +294,7 @@ class _Parser:
             )
         if token.text == "$":  # as in awk and Miller
             return self._error(token, f"expected {expected}: write the name of a column without $")
-        suggestion = f": write '{_INSTEAD[token.text]}'" if token.text in _INSTEAD else ""
+        suggestion = f": write '{_OPERATOR_SUGGESTIONS[token.text]}'" if token.text in _OPERATOR_SUGGESTIONS else ""
         return self._error(token, f"expected {expected}{suggestion}")
 
     def _no_column(self, token: _Token) -> UsageError:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import argparse
 import os
 
-from mrcore.cli.arguments.options import add_common, add_verb, settle_output
-from mrcore.cli.arguments.row_options import add_folders, add_rows, rows_of
+from mrcore.cli.arguments.options import add_common, add_verb, resolve_dash_output
+from mrcore.cli.arguments.row_options import add_partition_by, add_rows, rows_of
 from mrcore.cli.arguments.server_options import add_server_output, names_server
 from mrcore.cli.parser import Commands
 from mrcore.cli.rows.row_steps import STEPS_HELP, add_row_steps, check_row_steps, needs_all_rows, with_row_steps
@@ -46,7 +46,7 @@ def add_parser(verbs: Commands) -> None:
     parser.featured += ("--to", "--partition-by")
     add_row_steps(parser)
     add_rows(parser)
-    add_folders(parser)
+    add_partition_by(parser)
     add_common(parser)
     add_server_output(parser)
     add_follow(parser, counts=False)
@@ -66,21 +66,21 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         return run_stream(arguments, lambda spool: copy_sink(arguments))
     *inputs, last = arguments.paths
     # Catch `mrcore convert in.csv out.parquet`, where the user forgot -o.
-    if inputs and arguments.output is None and _is_new_name(last) and not _is_new_name(inputs[0]):
+    if inputs and arguments.output is None and _is_missing_local_path(last) and not _is_missing_local_path(inputs[0]):
         command = shlex.join(["mrcore", "convert", "-o", last, *inputs[:3]]) + (" ..." if len(inputs) > 3 else "")
         raise InputError(f"no such input: {shown(last)}: name the output with -o, as in: {command}")
     table = rows_of(arguments, arguments.where)
     if not (arguments.where or arguments.select or needs_all_rows(arguments)):
-        return run_native(_as_written(table, arguments), arguments, closed)
+        return run_native(_preserve_number_text(table, arguments), arguments, closed)
     from mrcore.dataflow.dataset import Dataset  # imported late, so that a plain conversion starts faster
 
     rows = with_row_steps(Dataset[object](table), arguments)
     if arguments.sort and arguments.reducers is None:
         arguments.reducers = 1  # each part is sorted on its own
-    return run_native(_as_written(rows.plan, arguments), arguments, closed)
+    return run_native(_preserve_number_text(rows.plan, arguments), arguments, closed)
 
 
-def _as_written(rows: Node, arguments: argparse.Namespace) -> Node:
+def _preserve_number_text(rows: Node, arguments: argparse.Namespace) -> Node:
     """Returns the plan to write. From CSV to CSV or TSV, numbers keep their original text, such as ``1.50``."""
     from mrcore.plan.rewrite.number_spellings import with_spellings
     from mrcore.runtime.sinks.names import target_of
@@ -88,7 +88,7 @@ def _as_written(rows: Node, arguments: argparse.Namespace) -> Node:
 
     if names_server(arguments.output, *arguments.paths):
         return rows
-    settle_output(arguments)
+    resolve_dash_output(arguments)
     target = target_of(
         os.fsencode(arguments.output or ""),
         COMMAND,
@@ -102,6 +102,6 @@ def _as_written(rows: Node, arguments: argparse.Namespace) -> Node:
     return with_spellings(rows, checks_values=bool(arguments.skip_bad), folders=arguments.partition_by)
 
 
-def _is_new_name(path: str) -> bool:
+def _is_missing_local_path(path: str) -> bool:
     """Whether ``path`` does not exist, and is not standard input, a pattern, a URL or a file on another host."""
     return path != "-" and not any(sign in path for sign in "*?[{:") and not os.path.lexists(path)

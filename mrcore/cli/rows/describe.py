@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 
 from mrcore.base.terminal import needs_escapes
-from mrcore.cli.arguments.options import add_compression, add_verb, check_streams, number_or_text
+from mrcore.cli.arguments.options import add_compression, add_verb, check_input_and_output, number_or_text
 from mrcore.cli.arguments.output_options import add_raw_control_chars
 from mrcore.cli.arguments.row_options import add_rows, rows_of
 from mrcore.cli.parser import Commands, add_verbose
@@ -73,7 +73,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.dataflow.methods.summary import described_columns
 
     percentiles = _percentiles_of(arguments.percentiles)
-    check_streams(arguments, closed)
+    check_input_and_output(arguments, closed)
     check_open()
     rows = selected(filtered(Dataset[object](rows_of(arguments, arguments.where)), arguments.where), arguments.select)
     if not rows.columns:

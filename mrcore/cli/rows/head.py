@@ -6,7 +6,7 @@ import argparse
 
 from mrcore.base.notes import note
 from mrcore.base.terminal import needs_escapes
-from mrcore.cli.arguments.options import add_compression, add_verb, check_streams, number_or_text
+from mrcore.cli.arguments.options import add_compression, add_verb, check_input_and_output, number_or_text
 from mrcore.cli.arguments.output_options import add_raw_control_chars
 from mrcore.cli.arguments.row_options import add_rows, rows_of
 from mrcore.cli.arguments.server_options import names_server
@@ -66,7 +66,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
     check_row_steps(arguments)
     count = _count_of(arguments)
-    check_streams(arguments, closed)
+    check_input_and_output(arguments, closed)
     table = with_row_steps(Dataset[object](rows_of(arguments, arguments.where)), arguments)
     columns = columns_of(table.plan) or ()
     names = [column.name for column in columns]

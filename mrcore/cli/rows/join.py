@@ -7,7 +7,7 @@ import contextlib
 import io
 
 from mrcore.cli.arguments.options import add_common, add_verb
-from mrcore.cli.arguments.row_options import add_folders, add_rows, rows_of
+from mrcore.cli.arguments.row_options import add_partition_by, add_rows, rows_of
 from mrcore.cli.arguments.server_options import add_server_output, names_server
 from mrcore.cli.parser import Commands
 from mrcore.errors import UsageError, did_you_mean
@@ -47,7 +47,7 @@ def add_parser(verbs: Commands) -> None:
     common.add_argument(
         "--suffix", default="_right", metavar="TEXT", help="suffix for duplicate column names (default: _right)"
     )
-    add_folders(parser)
+    add_partition_by(parser)
     add_common(parser)
     add_server_output(parser)
 
@@ -57,7 +57,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.cli.jobs.graph_run import run_native
     from mrcore.cli.rows.row_steps import check_column, field_names
     from mrcore.dataflow.dataset import Dataset
-    from mrcore.plan.json_keys import may_have_more
+    from mrcore.plan.json_keys import may_have_extra_keys
 
     if len(arguments.paths) != 2:
         remedy = "write mrcore join --on id a.csv b.csv; for several files, use a directory or a quoted pattern"
@@ -80,7 +80,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     except UsageError:
         for table, (flag, keys) in zip((left, right), _keys(arguments), strict=True):
             rows = Dataset[object](table)
-            if may_have_more(table) and (names := field_names(rows)):
+            if may_have_extra_keys(table) and (names := field_names(rows)):
                 for key in keys:
                     check_column(flag, key, names, rows)
         raise
@@ -96,7 +96,7 @@ def _keys(arguments: argparse.Namespace) -> list[tuple[str, list[str]]]:
 
 def _tables(arguments: argparse.Namespace) -> list[Table]:
     """Returns the plan nodes that read the two inputs. Each ``--type`` applies to every input that has its column."""
-    from mrcore.plan.json_keys import may_have_more
+    from mrcore.plan.json_keys import may_have_extra_keys
 
     tables = []
     all_names = dict[str, None]()
@@ -108,7 +108,7 @@ def _tables(arguments: argparse.Namespace) -> list[Table]:
         with contextlib.redirect_stderr(io.StringIO()) if arguments.type else contextlib.nullcontext():
             table = rows_of(side)  # with --type, notes are printed by the second call below
         names = [column.name for column in (*table.columns, *table.inner)]
-        if may_have_more(table):  # schema inference may have missed the key; --type can then add it
+        if may_have_extra_keys(table):  # schema inference may have missed the key; --type can then add it
             names += keys
         side.type = [option for option in arguments.type if option.rpartition("=")[0] in names]
         tables.append(rows_of(side) if arguments.type else table)

@@ -100,9 +100,11 @@ def filtered(rows: Rows, conditions: Sequence[str]) -> Rows:
     """Returns the rows that meet all conditions of ``--where``."""
     for text in conditions:
         from mrcore.cli.rows.condition import parse_condition
-        from mrcore.plan.json_keys import may_have_more
+        from mrcore.plan.json_keys import may_have_extra_keys
 
-        rows = rows.where(parse_condition(text, field_names(rows), rows.where, may_have_more=may_have_more(rows.plan)))
+        rows = rows.where(
+            parse_condition(text, field_names(rows), rows.where, may_have_more=may_have_extra_keys(rows.plan))
+        )
     return rows
 
 
@@ -164,12 +166,12 @@ def check_column(flag: str, name: str, known: Sequence[str], rows: Rows) -> None
     if name in known:
         return
     from mrcore.cli.rows.condition import late_key_remedy
-    from mrcore.plan.json_keys import may_have_more
+    from mrcore.plan.json_keys import may_have_extra_keys
 
     remedy = (
         f"the columns are {', '.join(known)}" if known else "the input has no rows: state its columns with --schema"
     )
-    if known and may_have_more(rows.plan):
+    if known and may_have_extra_keys(rows.plan):
         remedy += f"; {late_key_remedy(name)}"
     if name.isdecimal() and 0 < int(name[:9]) <= len(known):  # a column position, as in cut
         raise UsageError(f"{flag}: no column {name!r}: write its name, {known[int(name) - 1]!r}, not its position")
@@ -205,13 +207,13 @@ def _unique(rows: Rows, *, is_sorted_later: bool) -> Rows:
     for name in rows.columns:
         _check_comparable("--unique", rows, name, "leave it out with --select")
     from mrcore.dataflow.methods.row_methods import column
-    from mrcore.plan.json_keys import may_have_more
+    from mrcore.plan.json_keys import may_have_extra_keys
     from mrcore.plan.properties import columns_of
 
     # With an explicit subset, the first of each set of duplicates passes through intact, so its floats can be written
     # with their original text.
     has_spellings = any(field.type == "float" and field.guessed for field in columns_of(rows.plan) or ())
-    subset: Any = list(map(column, rows.columns)) if has_spellings and not may_have_more(rows.plan) else None
+    subset: Any = list(map(column, rows.columns)) if has_spellings and not may_have_extra_keys(rows.plan) else None
     return rows.unique(subset, maintain_order=not is_sorted_later)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 
-from mrcore.cli.arguments.options import add_compression, add_verb, check_streams
+from mrcore.cli.arguments.options import add_compression, add_verb, check_input_and_output
 from mrcore.cli.arguments.row_options import add_rows, rows_of
 from mrcore.cli.parser import Commands
 
@@ -50,7 +50,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.formats.schemas.time_formats import joined_type
     from mrcore.storage.inputs import standard_input
 
-    check_streams(arguments, closed)
+    check_input_and_output(arguments, closed)
     rows = rows_of(arguments)
     types = types_of((*rows.columns, *rows.inner))
     # The type json accepts any value.

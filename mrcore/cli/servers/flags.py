@@ -13,7 +13,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-_OF_OUTPUTS = {
+_WRITER_REWRITES = {
     r"write_(?:kafka|postgres)\(\) has no column": "the result has no column",
     r"write_kafka\(format='text'\)": "the format text",
     r": select\(\) it$": ": choose another format",
@@ -27,7 +27,7 @@ _OF_OUTPUTS = {
     r"\bUSER:PASSWORD@(HOST:PORT/DATABASE, with special characters percent-encoded), or '.*'$": r"USER@\1",
     r", or \('schema', 'table'\) if a name has a dot": "",
 }
-_OF_INPUTS = {
+_READER_REWRITES = {
     r"schema=\{'ts': int, 'user': str\}": "--schema 'ts int, user string'",
     r"(--type .+?)(?: \(types=\{[^{}]*\}\)|, or types=\{[^{}]*\})": r"\1",  # the flag is there already
     r"types=\{'([^']*)': '([^']*)'\}": r"--type \1=\2",
@@ -49,7 +49,7 @@ _OF_INPUTS = {
 
 def as_flags(text: str, *, of_inputs: bool = True) -> str:
     """Returns a message with writers' Python arguments replaced by flags; with ``of_inputs``, also readers'."""
-    for pattern, flag in (_OF_OUTPUTS | _OF_INPUTS if of_inputs else _OF_OUTPUTS).items():
+    for pattern, flag in (_WRITER_REWRITES | _READER_REWRITES if of_inputs else _WRITER_REWRITES).items():
         text = re.sub(pattern, flag, text)  # type: ignore[call-overload]
     return text
 

@@ -22,8 +22,8 @@ from mrcore.errors import UsageError, shown
 
 PARTITIONS_MAX = 1 << 20
 # The metavars of arguments that take a path or a URL.
-_PLACES = ("PATH", "FILE", "DIR", "STATE", "VIEW", "DIR|URL", "JOB.py[:NAME]", "PATH=WEIGHT", "FILE|NAME")
-_OF_FILE_INPUTS: dict[str, object] = {
+_LOCATION_METAVARS = ("PATH", "FILE", "DIR", "STATE", "VIEW", "DIR|URL", "JOB.py[:NAME]", "PATH=WEIGHT", "FILE|NAME")
+_FILE_INPUT_DEFAULTS: dict[str, object] = {
     **dict.fromkeys(("quote", "escape", "comment", "decimal", "thousands", "header", "skip_lines")),
     **dict.fromkeys(("lazy_quotes", "skip_spaces")),
     **dict.fromkeys(("has_header", "drop_empty_rows", "fill", "all_files", "no_statistics"), False),
@@ -35,7 +35,7 @@ _OF_FILE_INPUTS: dict[str, object] = {
     "duplicates": "error",
 }
 """The input options that apply to files but not to topics, with their defaults."""
-_OF_FILE_OUTPUTS: dict[str, object] = {
+_FILE_OUTPUT_DEFAULTS: dict[str, object] = {
     **dict.fromkeys(("overwrite", "resume", "single", "plain_types", "escape_formulas", "detach"), False),
     "reducers": None,
     "partition_by": [],
@@ -59,21 +59,21 @@ def check_servers(parser: argparse.ArgumentParser, arguments: argparse.Namespace
         for action in command_parser._actions
         for argument in [getattr(arguments, action.dest, None)]
         for value in (argument if isinstance(argument, list) else [argument])
-        if server_kind(value) and action.metavar in _PLACES
+        if server_kind(value) and action.metavar in _LOCATION_METAVARS
     ]
     for _, url in server_urls:  # first, because other messages show the URL
         refuse_password(url)
     if getattr(arguments, "registry", None) is not None:
         check_registry(arguments.registry)
     for action, url in server_urls:
-        _check_place(command_parser.prog, action, url, arguments)
+        _check_url_allowed(command_parser.prog, action, url, arguments)
     if "metadata_prefix" in arguments:
         _check_input(arguments)
     if "format_flag" in arguments:
         _check_output(arguments)
 
 
-def _check_place(command: str, action: argparse.Action, url: str, arguments: argparse.Namespace) -> None:
+def _check_url_allowed(command: str, action: argparse.Action, url: str, arguments: argparse.Namespace) -> None:
     """Raises UsageError unless the argument ``action`` of ``command`` may be the given topic or database URL."""
     kind = server_kind(url)
     if action.metavar == "DIR|URL" or (action.dest == "output" and "format_flag" in arguments):
@@ -120,7 +120,7 @@ def _check_input(arguments: argparse.Namespace) -> None:
 
 def _check_format(arguments: argparse.Namespace) -> None:
     """Rejects the input format options that do not apply to a topic."""
-    if flag := _changed(arguments, _OF_FILE_INPUTS):
+    if flag := _first_changed_flag(arguments, _FILE_INPUT_DEFAULTS):
         remedy = "name the columns with --schema" if flag == "--header" else "remove it"
         raise UsageError(f"{flag} applies only to files, not to a topic: {remedy}")
     if arguments.format not in (None, "jsonl", "csv", *MESSAGE_FORMATS):
@@ -144,7 +144,7 @@ def _check_output(arguments: argparse.Namespace) -> None:
             forms = TOPIC_FORM + (f" or {DATABASE_FORM}" if flags[0] == "--output-key" else "")
             raise UsageError(f"{flags[0]} applies only to -o {forms}: remove it")
         return
-    if flag := _changed(arguments, _OF_FILE_OUTPUTS):
+    if flag := _first_changed_flag(arguments, _FILE_OUTPUT_DEFAULTS):
         raise UsageError(f"{flag} applies only to files, not to {_NOUNS[kind]}: remove it")
     if kind == KAFKA:
         topic_url(arguments.output)
@@ -162,7 +162,7 @@ def _check_output(arguments: argparse.Namespace) -> None:
         raise UsageError(f"{arguments.format_flag} does not apply to a database: remove it")
 
 
-def _changed(arguments: argparse.Namespace, defaults: dict[str, object]) -> str:
+def _first_changed_flag(arguments: argparse.Namespace, defaults: dict[str, object]) -> str:
     """Returns the flag of the first option in ``defaults`` whose value differs from its default, or ""."""
     name = next((name for name, default in defaults.items() if getattr(arguments, name, default) != default), "")
     return name and f"--{name.replace('_', '-')}"

@@ -139,7 +139,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         remedy = "add --tls-cert FILE --tls-key FILE, or --behind-proxy NAME if a proxy speaks HTTPS"
         raise UsageError(f"tokens would cross the network in the clear: {address}: {remedy}")
     if arguments.no_bundles:
-        _check_border(settings, arguments)
+        _check_roots_hold_only_data(settings, arguments)
     scheme = "http" if arguments.tls_cert is None else "https"
     listen_options = ListenOptions(
         lambda: _listen(scheme, address, endpoint, arguments.host), arguments.tls_cert, arguments.tls_key
@@ -201,7 +201,7 @@ def _settings(arguments: argparse.Namespace, address: Address) -> Settings:
         grammar(),
         _roots(arguments.allow or ["."]),
         available_memory() // 2 if arguments.memory is None else parse_size(arguments.memory),
-        jobs_dir="" if arguments.jobs_dir is None else _folder(arguments.jobs_dir, "--jobs-dir"),
+        jobs_dir="" if arguments.jobs_dir is None else _resolve_directory(arguments.jobs_dir, "--jobs-dir"),
         takes_bundles=not arguments.no_bundles,
         cluster=_cluster(arguments),
         running_max=arguments.running,
@@ -218,13 +218,13 @@ def _settings(arguments: argparse.Namespace, address: Address) -> Settings:
     )
 
 
-def _check_border(settings: Settings, arguments: argparse.Namespace) -> None:
+def _check_roots_hold_only_data(settings: Settings, arguments: argparse.Namespace) -> None:
     """Rejects ``--allow`` roots that would let a submitter run code despite ``--no-bundles``.
 
     In such a root, a job could overwrite code that runs later, or read a secret that permits running code.
     """
     import mrcore
-    from mrcore.net.tokens import FILE_VARIABLE, usual_file
+    from mrcore.net.tokens import FILE_VARIABLE, default_token_file
     from mrcore.service.allowed import is_under
 
     sensitive_paths: dict[str, Iterable[str | None]] = {
@@ -233,7 +233,7 @@ def _check_border(settings: Settings, arguments: argparse.Namespace) -> None:
         "Python": [sys.prefix, sys.base_prefix],
         "a Python module directory": [entry or "." for entry in sys.path],
         "the home directory": [os.path.expanduser("~")],
-        "a token file": [arguments.token_file, os.environ.get(FILE_VARIABLE), os.fsdecode(usual_file())],
+        "a token file": [arguments.token_file, os.environ.get(FILE_VARIABLE), os.fsdecode(default_token_file())],
         "--tls-key": [arguments.tls_key],
         "Kafka's settings": [os.environ.get("MRCORE_KAFKA_CONFIG")],
         "a libpq file": [os.environ.get(name) for name in ("PGPASSFILE", "PGSERVICEFILE", "PGSSLKEY")],
@@ -252,11 +252,14 @@ def _roots(locations: list[str]) -> tuple[str, ...]:
     from mrcore.base.urls import is_url
     from mrcore.service.allowed import allowed_prefix
 
-    roots = [allowed_prefix(location) if is_url(location) else _folder(location, "--allow") for location in locations]
+    roots = [
+        allowed_prefix(location) if is_url(location) else _resolve_directory(location, "--allow")
+        for location in locations
+    ]
     return tuple(sorted(roots, key=is_url))  # jobs run in the first directory
 
 
-def _folder(directory: str, option: str) -> str:
+def _resolve_directory(directory: str, option: str) -> str:
     """Returns the real path of a directory passed to ``option``, which must exist and have a printable name."""
     path = os.path.realpath(directory)
     if not os.path.isdir(path) or shown(path) != path:

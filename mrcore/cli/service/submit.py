@@ -11,7 +11,7 @@ import re
 
 from mrcore.base.notes import note
 from mrcore.cli.arguments.options import INPUT_HELP
-from mrcore.cli.parser import WIDTH, Commands, Parser, add_command, below
+from mrcore.cli.parser import WIDTH, Commands, Parser, add_command, subcommand_parsers
 from mrcore.cli.printing.output import check_open, write_note, write_out
 from mrcore.cli.service.submitted_verbs import NOT_SUBMITTED, PATH_METAVARS, add_verbs, field_of, named_actions
 from mrcore.errors import MrcoreError, UsageError
@@ -39,8 +39,9 @@ sort -c fails the job if the input is unsorted. grep runs on the service's machi
 match the job succeeds, but --wait exits with 1. For streaming, -cmdenv is hidden from viewers, a -D whose name looks
 secret is rejected, and --wait prints the counters.
 """
-_OURS = ("json", "progress", "quiet", "verbose", "token-file")  # handled by submit itself, not sent to the service
-_INSTEAD = {
+# Handled by submit itself, not sent to the service.
+_CLIENT_OPTIONS = ("json", "progress", "quiet", "verbose", "token-file")
+_REMEDIES = {
     "store": ", and give it to 'mrcore serve'", "kafka-config": ", and give it to 'mrcore serve'",
     "buffer-size": ", and write --memory SIZE", "files0-from": ", and name the files",
 }  # fmt: skip
@@ -56,7 +57,7 @@ def add_parser(verbs: Commands) -> None:
     parser.add_argument("--token-file", metavar="FILE", help="file with a service token")
     parser.set_defaults(server=None, token_file=None, priority=0, name="", wait=False, on_server=False)
     parser.set_defaults(submission_key=None)
-    for subparser in below(parser).values():
+    for subparser in subcommand_parsers(parser).values():
         # Record the option names first, because submit then takes over --key from sort, which keeps only -k.
         subparser.set_defaults(run=run, verb_parser=subparser, verb_arguments=list(named_actions(subparser)))
         if (sort_key := subparser._option_string_actions.pop("--key", None)) is not None:
@@ -73,7 +74,7 @@ def add_parser(verbs: Commands) -> None:
                 action.help = "file with a service token"
             elif name == "paths":
                 action.help = "input files on the service's machine"
-            elif name in NOT_SUBMITTED and name not in (*_OURS, "help", "help-all"):
+            elif name in NOT_SUBMITTED and name not in (*_CLIENT_OPTIONS, "help", "help-all"):
                 action.help = argparse.SUPPRESS
 
 
@@ -193,12 +194,16 @@ def _options_of(arguments: argparse.Namespace, *, is_local: bool) -> dict[str, o
     """Returns the options to send to the service, by name. For a local service, paths are made absolute."""
     options: dict[str, object] = {}
     for name, action in arguments.verb_arguments:
-        is_client_option = name in _OURS and (arguments.action, name) != ("grep", "quiet")
-        value = None if is_client_option or field_of(arguments.action, action) else _given(arguments, name, action)
+        is_client_option = name in _CLIENT_OPTIONS and (arguments.action, name) != ("grep", "quiet")
+        value = (
+            None
+            if is_client_option or field_of(arguments.action, action)
+            else _submitted_value(arguments, name, action)
+        )
         if value is None:
             continue
-        if name in NOT_SUBMITTED and name not in _OURS:
-            raise UsageError(f"--{name} cannot be used with a submitted job: remove it{_INSTEAD.get(name, '')}")
+        if name in NOT_SUBMITTED and name not in _CLIENT_OPTIONS:
+            raise UsageError(f"--{name} cannot be used with a submitted job: remove it{_REMEDIES.get(name, '')}")
         if is_local and action.metavar in PATH_METAVARS:
             value = (
                 [_absolute(name, path) for path in value] if isinstance(value, list) else _absolute(name, str(value))
@@ -221,7 +226,7 @@ def _name_rules(rules: Sequence[tuple[str, bool]]) -> dict[str, list[str]]:
     return options
 
 
-def _given(arguments: argparse.Namespace, name: str, action: argparse.Action) -> object:
+def _submitted_value(arguments: argparse.Namespace, name: str, action: argparse.Action) -> object:
     """Returns the value to submit for an option, or None if the user did not pass it.
 
     Several options may share one ``dest``, so the stored value alone does not show which was passed.

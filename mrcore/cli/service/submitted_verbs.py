@@ -7,8 +7,8 @@ import importlib
 
 from mrcore.cli.arguments.store_urls import check_urls
 from mrcore.cli.overview import COMMANDS
-from mrcore.cli.parser import Commands, Parser, below
-from mrcore.cli.text.follow import FOLLOW_ONLY, USELESS, check_follows
+from mrcore.cli.parser import Commands, Parser, subcommand_parsers
+from mrcore.cli.text.follow import FOLLOW_ONLY, BATCH_ONLY_OPTIONS, check_follows
 from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
@@ -58,7 +58,7 @@ FIELDS = {
 """Maps an argument's ``dest`` to the submission field that carries its value."""
 # Only for run; other commands have unrelated options with these names.
 _FIELDS_OF_RUN = {"combiner": "combiner", "file": "files"}
-USUAL = {
+PROMINENT_OPTIONS = {
     "wordcount": ("lower",), "top": ("lower",), "ngrams": ("n",), "distinct": ("of",), "aggregate": ("by",),
     "convert": ("where", "select", "sort", "to"), "join": ("how",), "sort": ("key", "field-separator"),
     "grep": ("ignore-case",), "dedup": ("near",), "quality": ("rules",), "classify": ("keep",), "score": ("min",),
@@ -100,7 +100,7 @@ def field_of(verb: str, action: argparse.Action) -> str:
 
 def grammar() -> Grammar:
     """Returns the commands and options that the service accepts, with a function that validates a command line."""
-    from mrcore.cli.jobs.streaming import without_values
+    from mrcore.cli.jobs.streaming import redact_command
     from mrcore.cli.parsing import parse_with
     from mrcore.cli.servers.usage import check_servers
     from mrcore.cli.streams.stream_run import add_run
@@ -108,16 +108,18 @@ def grammar() -> Grammar:
 
     parser = Parser(prog="mrcore")
     add_verbs(commands := parser.add_subparsers(dest="verb", prog="mrcore"))
-    verbs = {verb: _options_of(verb, subparser, NOT_SUBMITTED) for verb, subparser in below(parser).items()}
+    verbs = {
+        verb: _options_of(verb, subparser, NOT_SUBMITTED) for verb, subparser in subcommand_parsers(parser).items()
+    }
     fields = {
         verb: tuple(dict.fromkeys([field for action in subparser._actions if (field := field_of(verb, action))]))
-        for verb, subparser in below(parser).items()
+        for verb, subparser in subcommand_parsers(parser).items()
     }
     # Streams accept a different set of options.
     add_run(actions := commands.add_parser("stream").add_commands())
     excluded = {
         *NOT_SUBMITTED,
-        *[name.replace("_", "-") for name in USELESS],
+        *[name.replace("_", "-") for name in BATCH_ONLY_OPTIONS],
         "tmp",
         "unique",
         "sort",
@@ -136,7 +138,7 @@ def grammar() -> Grammar:
         if getattr(arguments, "follow", False):
             check_follows(arguments)
         properties = (*arguments.properties, *arguments.jobconf) if arguments.verb == "streaming" else ()
-        if without_values(properties) != properties:
+        if redact_command(properties) != properties:
             problem = "a Hadoop property looks like a secret, and anyone who can view the job could read it"
             raise UsageError(f"{problem}: remove it, or give its value to the programs as an environment variable")
         return list(arguments.paths)
@@ -167,7 +169,7 @@ def _option(verb: str, name: str, action: argparse.Action) -> Option:
         _kind_of(action),
         text,
         tuple(map(str, action.choices or ())),
-        is_required or name in USUAL.get(verb, ()),
+        is_required or name in PROMINENT_OPTIONS.get(verb, ()),
         is_required,
         REQUIRED.get((verb, name), ""),
         "".join(letters[:1]),

@@ -135,15 +135,15 @@ def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def run_stop(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Stops a stream, and returns when it has ended."""
-    return _end(arguments, drains=False)
+    return _stop_or_drain(arguments, drains=False)
 
 
 def run_drain(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Drains a stream, and returns when it has ended."""
-    return _end(arguments, drains=True)
+    return _stop_or_drain(arguments, drains=True)
 
 
-def _end(arguments: argparse.Namespace, *, drains: bool) -> int:
+def _stop_or_drain(arguments: argparse.Namespace, *, drains: bool) -> int:
     """Asks a stream to stop or drain, waits for it to end, and prints the outcome."""
     from mrcore.streaming.runner.control import ask_to_end
     from mrcore.streaming.runner.stored import StoredStream
@@ -207,7 +207,7 @@ def run_replay(arguments: argparse.Namespace, closed: set[int]) -> int:
     import tempfile
 
     from mrcore.cli.streams.stream_lines import counted
-    from mrcore.dataflow.streams import MEMORY
+    from mrcore.dataflow.streams import DEFAULT_STREAM_MEMORY
     from mrcore.runtime.sinks.single import print_file
     from mrcore.streaming.program import ADDED
     from mrcore.streaming.runner.replay import replay_epoch
@@ -216,7 +216,7 @@ def run_replay(arguments: argparse.Namespace, closed: set[int]) -> int:
     check_open()
     stored = StoredStream(os.fsencode(arguments.state))
     with tempfile.TemporaryDirectory(prefix="mrcore-replay-") as directory:
-        replayed = replay_epoch(stored, arguments.epoch, os.fsencode(directory), MEMORY)
+        replayed = replay_epoch(stored, arguments.epoch, os.fsencode(directory), DEFAULT_STREAM_MEMORY)
         sinks = stored.identity.program.sinks
         end_index = 0
         total = 0

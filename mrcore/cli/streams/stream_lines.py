@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import time
 
-from mrcore.cli.printing.tables import clock, table
+from mrcore.cli.printing.tables import format_elapsed, table
 from mrcore.errors import shown
 from mrcore.storage.epochs.dead_letters import path_of_letters
 from mrcore.storage.epochs.epoch_records import split_partition_name
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.runner.status import PartitionStatus, StreamStatus
     from mrcore.streaming.runner.stored import StoredStream
 
-PLACES_SHOWN = 3
+OFFSETS_SHOWN = 3
 """The maximum number of partitions listed in a row of the epoch table."""
 _WARNINGS = {"rows_late": "late", "rows_untimed": "untimed", "rows_future": "future", "records_skipped": "skipped"}
 
@@ -121,7 +121,7 @@ def _silence_lines(stream: StoredStream, status: StreamStatus) -> list[str]:
     """Returns a warning for each idle source that holds back the watermark."""
     paths = {source_name(number): paths for number, paths in stream.identity.paths.items()}
     return [
-        f"{node.name} ({shown(paths[node.name][0])}) has been silent for {clock(node.silent_s)}, and holds back the "
+        f"{node.name} ({shown(paths[node.name][0])}) has been silent for {format_elapsed(node.silent_s)}, and holds back the "
         "watermark: with_time(..., exclude_idle=) lets the stream continue without it"
         for node in status.graph
         if node.silent_s is not None
@@ -212,17 +212,18 @@ def state_lines(details: dict[str, Any]) -> list[str]:
         summary = (
             f"epoch {snapshot['epoch']:,}, up to {snapshot['watermark'] or '-'}, {counted(snapshot['runs'], 'file')}"
         )
-        lines += [f"  {'snapshot':<10}  {summary}, {_places(snapshot)}"]
+        lines += [f"  {'snapshot':<10}  {summary}, {_format_offsets(snapshot)}"]
     if epochs:
         rows = [
-            (str(epoch["epoch"]), epoch["watermark"] or "-", f"{epoch['rows']:,}", _places(epoch)) for epoch in epochs
+            (str(epoch["epoch"]), epoch["watermark"] or "-", f"{epoch['rows']:,}", _format_offsets(epoch))
+            for epoch in epochs
         ]
         lines += ["", *table(("epoch", "watermark", "rows", "positions"), rows)]
     return lines
 
 
-def _places(cut: dict[str, Any]) -> str:
+def _format_offsets(cut: dict[str, Any]) -> str:
     """Formats the source offsets of the first few partitions as ``path:offset``."""
     offsets = [f"{shown(partition['path'])}:{partition['offset']}" for partition in cut["partitions"]]
-    omitted_count = len(offsets) - PLACES_SHOWN
-    return " ".join(offsets[:PLACES_SHOWN]) + (f" and {omitted_count:,} more" if omitted_count > 0 else "")
+    omitted_count = len(offsets) - OFFSETS_SHOWN
+    return " ".join(offsets[:OFFSETS_SHOWN]) + (f" and {omitted_count:,} more" if omitted_count > 0 else "")

@@ -69,17 +69,17 @@ def add_run(actions: Commands) -> None:
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs the stream to its end, and returns the exit status."""
-    from mrcore.cli.jobs.run import own_process, prints_are_notes
+    from mrcore.cli.jobs.run import prepare_for_user_code, redirect_stdout_to_stderr
     from mrcore.dataflow.executors import Local
     from mrcore.dataflow.streams import stream_to
     from mrcore.plan.reader_flags import naming_arguments
 
     if arguments.requests.is_installed:
-        own_process(arguments)
-    with prints_are_notes(), naming_arguments():
+        prepare_for_user_code(arguments)
+    with redirect_stdout_to_stderr(), naming_arguments():
         options = {"state": arguments.state, **stream_options_of(arguments)}
         handle = stream_to(_sink_of(arguments), Local(arguments.workers, arguments.memory), options, is_command=True)
-        result = _attend(handle, arguments)
+        result = _run_until_stopped(handle, arguments)
     arguments.is_drained = result.is_drained  # for the service
     if not arguments.quiet:
         from mrcore.cli.streams.stream_lines import counted
@@ -148,15 +148,15 @@ def _end_of(result: object, name: str, arguments: argparse.Namespace) -> Sink:
     return result
 
 
-def _attend(handle: StreamHandle, arguments: argparse.Namespace) -> StreamResult:
+def _run_until_stopped(handle: StreamHandle, arguments: argparse.Namespace) -> StreamResult:
     """Runs the stream in a background thread, waits for it and returns its result.
 
     A stop signal thus interrupts only the waiting thread, which then stops the stream cleanly.
     """
-    arguments.requests.hold()  # defer signals until there is a running stream to stop
+    arguments.requests.disable_interrupts()  # defer signals until there is a running stream to stop
     try:
         handle.start()
-        arguments.requests.let_go()
+        arguments.requests.enable_interrupts()
         if arguments.drain:
             handle.ask_to_end(drains=True)
         if not arguments.quiet and os.isatty(2):

@@ -10,7 +10,7 @@ import os
 
 from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.printing.output import check_open, write_note, write_out, write_pieces
-from mrcore.cli.streams.view_rebuild import PLACES, add_rebuild, find_view
+from mrcore.cli.streams.view_rebuild import VIEW_SEARCH_PATH, add_rebuild, find_view
 from mrcore.errors import MrcoreError, shown
 
 TYPE_CHECKING = False
@@ -68,7 +68,7 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
     check_open()
     views = {}
     status = 0
-    for directory in folders_in(map(os.fsencode, arguments.views or PLACES)):
+    for directory in folders_in(map(os.fsencode, arguments.views or VIEW_SEARCH_PATH)):
         try:
             views[shown(directory)] = facts_of(ServedView(directory).now())
         except MrcoreError as error:
@@ -81,8 +81,8 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
             (
                 shown(view.name),
                 str(view.as_of.version),
-                _keys(view.batch),
-                _keys(view.live),
+                _format_key_count(view.batch),
+                _format_key_count(view.live),
                 view.stream or "-",
                 directory,
             )
@@ -155,7 +155,7 @@ def _as_of(as_of: ViewAsOf) -> str:
     return ", ".join([f"{name} {value}" for name, value in fields.items() if value is not None])
 
 
-def _keys(parts: ViewParts | None) -> str:
+def _format_key_count(parts: ViewParts | None) -> str:
     return "0" if parts is None else f"{parts.keys:,}"
 
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.unbounded.view_ends import ViewResult
 
-PLACES = (".", "views")
+VIEW_SEARCH_PATH = (".", "views")
 """The directories searched by default for a view that is given by name."""
 _EXAMPLES = """\
 mrcore view rebuild counts --every 1h
@@ -69,7 +69,7 @@ def find_view(arguments: argparse.Namespace, *, may_be_new: bool = False) -> byt
     path = os.path.realpath(os.fsencode(arguments.view))
     if os.path.lexists(os.path.join(path, CURRENT)):
         return path
-    directories_by_name = folders_by_name(map(os.fsencode, arguments.views or PLACES))
+    directories_by_name = folders_by_name(map(os.fsencode, arguments.views or VIEW_SEARCH_PATH))
     matches = directories_by_name.get(arguments.view, [path] if may_be_new else [])
     if not matches:
         remedy = did_you_mean(arguments.view, directories_by_name) or ": name its directory, or add --views DIR"
@@ -81,14 +81,14 @@ def find_view(arguments: argparse.Namespace, *, may_be_new: bool = False) -> byt
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Rebuilds the view, and returns the exit status."""
-    from mrcore.cli.jobs.run import own_process, prints_are_notes
+    from mrcore.cli.jobs.run import prepare_for_user_code, redirect_stdout_to_stderr
     from mrcore.windowing.times import parse_duration
 
     every_s = None if arguments.every is None else parse_duration(arguments.every, "--every", least=1) / 1e6
     directory = find_view(arguments, may_be_new=bool(arguments.state or arguments.job))
     if arguments.requests.is_installed:
-        own_process(arguments)
-    with prints_are_notes():
+        prepare_for_user_code(arguments)
+    with redirect_stdout_to_stderr():
         dataset = _dataset_of_file(arguments, directory) if arguments.job else None
         rebuild = functools.partial(_rebuild, arguments, directory, dataset)
         start_s = time.monotonic()

@@ -6,7 +6,7 @@ import argparse
 
 from mrcore.cli.arguments.options import add_common, add_keys, add_verb, keys_of
 from mrcore.cli.arguments.server_options import add_server_output, add_topic_input
-from mrcore.cli.parser import Commands, Unstated
+from mrcore.cli.parser import Commands, DefaultValue
 from mrcore.errors import UsageError
 
 _EXAMPLES = """\
@@ -24,7 +24,7 @@ def add_parser(verbs: Commands) -> None:
     parser.set_defaults(run=run)
     common = parser.common
     common.add_argument(
-        "--of", choices=("tokens", "lines"), default=Unstated("tokens"), help="what to count (default: tokens)"
+        "--of", choices=("tokens", "lines"), default=DefaultValue("tokens"), help="what to count (default: tokens)"
     )
     common.add_argument("--values", action="store_true", help="print the values, one per line, instead of their number")
     common.add_argument("--approx", action="store_true", help="estimate the number with HyperLogLog (error 0.81%%)")

@@ -8,7 +8,7 @@ import os
 
 from mrcore.base.notes import note
 from mrcore.base.urls import is_url
-from mrcore.cli.arguments.options import settle_output
+from mrcore.cli.arguments.options import resolve_dash_output
 from mrcore.cli.arguments.server_options import add_consumer_group, names_server
 from mrcore.cli.parser import Parser
 from mrcore.cli.printing.output import check_open
@@ -25,18 +25,18 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Node
     from mrcore.streaming.runner.handle import StreamHandle
 
-LOOK_S = 0.5
+OUTPUT_POLL_INTERVAL_S = 0.5
 """How often to check whether the reader of standard output has closed the pipe."""
-_OF_JOBS = {  # options of batch jobs, and their defaults
+_BATCH_OPTION_DEFAULTS = {  # options of batch jobs, and their defaults
     "top": None, "single": False, "overwrite": False, "resume": False, "json": False,
     "reducers": None, "split": None, "tmp_limit": None, "max_attempts": 4, "skip_bad": 0, "skipped": None,
     "speculation": "auto", "task_timeout": 0, "dry_run": False, "field": None,
     "coordinator": None, "executor": "local", "detach": False, "token_file": None,
     "replicas": None, "hedge": None, "verify_tasks": None, "to": None, "plain_types": False,
 }  # fmt: skip
-USELESS = {name: default for name, default in _OF_JOBS.items() if name not in OPTIONS}
+BATCH_ONLY_OPTIONS = {name: default for name, default in _BATCH_OPTION_DEFAULTS.items() if name not in OPTIONS}
 """The batch job options that streams do not support, with their defaults."""
-FOLLOW_ONLY = tuple([name.replace("_", "-") for name in OPTIONS if name not in _OF_JOBS])
+FOLLOW_ONLY = tuple([name.replace("_", "-") for name in OPTIONS if name not in _BATCH_OPTION_DEFAULTS])
 """The flags of streams that batch jobs do not have, without their dashes."""
 
 
@@ -61,13 +61,13 @@ def check_follows(arguments: argparse.Namespace) -> bool:
     """Returns whether ``--follow`` was given. Raises UsageError for options that do not apply in the chosen mode."""
     if not arguments.follow:
         for name in ("every", "state", "drain", *stream_options_of(arguments)):
-            if getattr(arguments, name, None) not in (None, False) and name not in _OF_JOBS:
+            if getattr(arguments, name, None) not in (None, False) and name not in _BATCH_OPTION_DEFAULTS:
                 remedy = "add --follow, or remove the option"
                 raise UsageError(f"{flag_of(name)} applies only to streams: {remedy}")
         return False
     is_copy = "every" not in arguments
     usable = {"field": names_server(*arguments.paths), "to": is_copy or names_server(arguments.output)}
-    for name, default in USELESS.items():
+    for name, default in BATCH_ONLY_OPTIONS.items():
         if getattr(arguments, name, default) != default and not usable.get(name):
             raise UsageError(f"--{name.replace('_', '-')} cannot be used with --follow: remove it")
     if arguments.output is not None and arguments.state is None:
@@ -96,7 +96,7 @@ def run_stream(arguments: argparse.Namespace, make_sink: Callable[[bytes], Sink]
     from mrcore.dataflow.streams import stream_to
     from mrcore.storage.intermediate.workdir import choose_tmp, temporary
 
-    settle_output(arguments)
+    resolve_dash_output(arguments)
     with contextlib.ExitStack() as stack:
         options = {"state": arguments.state, "sync": "interval"}
         spool = b""
@@ -112,7 +112,7 @@ def run_stream(arguments: argparse.Namespace, make_sink: Callable[[bytes], Sink]
         options |= {"epoch": "10ms"} if uses_short_epochs else {}
         executor = Local(workers=arguments.workers or 1, memory=arguments.memory)
         handle = stream_to(sink, executor, {**options, **stream_options_of(arguments)}, is_command=True)
-        _attend(handle, arguments)
+        _run_until_stopped(handle, arguments)
     return 0
 
 
@@ -122,7 +122,7 @@ def _text_of(keys: KeyExtraction, arguments: argparse.Namespace, spool: bytes) -
 
     from mrcore.cli.jobs.graph_run import text_of, text_of_files
     from mrcore.dataflow.readers.listening import listen
-    from mrcore.formats.discovery.paths import like, options_of
+    from mrcore.formats.discovery.paths import with_options_of, options_of
     from mrcore.formats.json.json_words import are_words, note_json_names
     from mrcore.formats.text.encodings import is_read_by_lines
     from mrcore.plan.nodes import FollowedScan
@@ -134,7 +134,7 @@ def _text_of(keys: KeyExtraction, arguments: argparse.Namespace, spool: bytes) -
     decoding = options_of(paths).decoding
     reads_files = "-" not in (paths or ("-",))
     if reads_files and decoding in ("utf-16:strict", "utf-32:strict"):  # a stream detects these by the byte order mark
-        paths = like(paths, paths)
+        paths = with_options_of(paths, paths)
         paths.decoding = ""
     elif decoding and not is_read_by_lines(decoding):
         raise UsageError(f"--follow cannot decode {arguments.encoding} line by line: pipe the text through iconv")
@@ -148,14 +148,14 @@ def _text_of(keys: KeyExtraction, arguments: argparse.Namespace, spool: bytes) -
     assert isinstance(text, FollowedScan)
     if not decoding:
         return text
-    spooled = like(text.paths, text.paths)
+    spooled = with_options_of(text.paths, text.paths)
     spooled.decoding = decoding
     return replace(text, paths=spooled)
 
 
 def _sink_of(keys: KeyExtraction, text: Node, arguments: argparse.Namespace) -> Sink:
     """Returns the sink that counts the words of ``text``, and emits the changed counts every ``--every``."""
-    from mrcore.dataflow.sink import Sink, in_memory, place_at
+    from mrcore.dataflow.sink import Sink, in_memory, writer_factory_for
     from mrcore.plan.nodes import Changes, Counting, Group, Tokens, Write
     from mrcore.runtime.sinks.names import target_of
     from mrcore.runtime.sinks.spelling import COMMAND
@@ -170,7 +170,7 @@ def _sink_of(keys: KeyExtraction, text: Node, arguments: argparse.Namespace) -> 
     text_options = target.text_options("tsv", escape_formulas=arguments.escape_formulas)
     end = Write(Changes(counts, every_us), "tsv", text=text_options)
     if arguments.output is not None:
-        return Sink(end, place_at(arguments.output, single=False, overwrite=False, resume=False))
+        return Sink(end, writer_factory_for(arguments.output, single=False, overwrite=False, resume=False))
     if target.compression:
         raise UsageError("--output-compression with --follow requires part files: add -o DIR")
     check_open()
@@ -195,21 +195,21 @@ def _server_sink_of(words: Node, arguments: argparse.Namespace) -> Sink:
     return server_sink(counts, arguments)
 
 
-def _attend(handle: StreamHandle, arguments: argparse.Namespace) -> None:
+def _run_until_stopped(handle: StreamHandle, arguments: argparse.Namespace) -> None:
     """Runs the stream in a background thread, until it ends or the reader of standard output closes the pipe."""
     import select
 
     stdout_poll = select.poll()
     stdout_poll.register(1, 0)
-    arguments.requests.hold()  # defer signals until there is a running stream to stop
+    arguments.requests.disable_interrupts()  # defer signals until there is a running stream to stop
     try:
         handle.start()
-        arguments.requests.let_go()
+        arguments.requests.enable_interrupts()
         if arguments.drain:
             handle.ask_to_end(drains=True)
         while handle.status == "running":
             with contextlib.suppress(TimeoutError):
-                handle.wait(LOOK_S)
+                handle.wait(OUTPUT_POLL_INTERVAL_S)
             if arguments.output is None and stdout_poll.poll(0):  # detects a closed pipe even when nothing is printed
                 handle.stop()
         arguments.is_drained = handle.wait().is_drained  # for the service

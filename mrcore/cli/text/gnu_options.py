@@ -73,7 +73,7 @@ def parse_gnu(
     return arguments
 
 
-def complete(parser: Parser, description: str, prefix: str, words: Collection[str]) -> str | None:
+def expand_abbreviation(parser: Parser, description: str, prefix: str, words: Collection[str]) -> str | None:
     """Returns the word that equals or uniquely starts with ``prefix``, or None if no word matches.
 
     Raises:
@@ -89,7 +89,11 @@ def _expand(parser: Parser, name: str, flags: Collection[str], gnu_flags: Collec
     """Returns the long option that ``name`` abbreviates, preferring GNU's options, or ``name`` if there is none."""
     if name in flags:
         return name
-    return complete(parser, "option", name, gnu_flags) or complete(parser, "option", name, flags) or name
+    return (
+        expand_abbreviation(parser, "option", name, gnu_flags)
+        or expand_abbreviation(parser, "option", name, flags)
+        or name
+    )
 
 
 def _apply(
@@ -107,7 +111,9 @@ def _apply(
         action(parser, arguments, action.const, flag)
         return
     if action.choices is not None:
-        value = complete(parser, f"value of {flag}", value, [str(choice) for choice in action.choices]) or value
+        value = (
+            expand_abbreviation(parser, f"value of {flag}", value, [str(choice) for choice in action.choices]) or value
+        )
     try:
         converted = parser._get_value(action, value)
         parser._check_value(action, converted)

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 NO_MATCH = 1
 """The exit status if no line was selected."""
-TROUBLE = 2
+ERROR_STATUS = 2
 """The exit status of every failure."""
 
 _EXAMPLES = """\
@@ -83,7 +83,9 @@ def add_parser(verbs: Commands) -> None:
         is_grouped=True,
         help_flags=("--help",),
     )
-    parser.set_defaults(run=run, failure_status=TROUBLE, no_match_status=NO_MATCH, needs_msgspec=False, name_rules=[])
+    parser.set_defaults(
+        run=run, failure_status=ERROR_STATUS, no_match_status=NO_MATCH, needs_msgspec=False, name_rules=[]
+    )
     parser.parse_words = parse
     parser.featured = ("-o", "-l", "-q", "-m", "-h", "-A", "-B", "-C", "--output", "-r", "--include", "--exclude")
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="input (default: standard input)")
@@ -233,5 +235,5 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
     has_selected, has_failed = run_grep(arguments, closed)
     if has_failed:
-        return TROUBLE
+        return ERROR_STATUS
     return 0 if has_selected else NO_MATCH

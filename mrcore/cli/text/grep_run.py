@@ -193,10 +193,12 @@ class _FileResults:
             )
         if source.is_standard_input and self.input_offset is not None:
             with reading(b"standard input"):
-                self.input_offset = _leave_input(self.input_offset, None if source.is_compressed else result.last_line)
+                self.input_offset = _seek_standard_input(
+                    self.input_offset, None if source.is_compressed else result.last_line
+                )
 
 
-def _leave_input(start: int, lines: int | None) -> int:
+def _seek_standard_input(start: int, lines: int | None) -> int:
     """Seeks standard input to ``lines`` lines after ``start``, or to its end if None. Returns the new offset."""
     fd = standard_input.descriptor()
     while lines is not None and (text := os.pread(fd, _READ_BYTES, start)):

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from mrcore.formats.text.line_order import LineOrder
 
-TROUBLE = 2
+ERROR_STATUS = 2
 """The exit status of every failure, because 1 means that ``-c`` found the input unsorted."""
 
 _EXAMPLES = """\
@@ -100,7 +100,7 @@ def add_parser(verbs: Commands) -> None:
         is_grouped=True,
         help_flags=("--help",),
     )
-    parser.set_defaults(run=run, failure_status=TROUBLE, skip_bad=0, skipped=None)
+    parser.set_defaults(run=run, failure_status=ERROR_STATUS, skip_bad=0, skipped=None)
     parser.parse_words = parse
     parser.add_argument("paths", nargs="*", metavar="FILE", default=[], help="input files (default: standard input)")
     add = parser.common.add_argument

@@ -27,7 +27,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterable, Iterator, Sequence
 
-    from mrcore.formats.codecs.decompression import Reading
+    from mrcore.formats.codecs.decompression import ReadInto
     from mrcore.formats.discovery.inputs import Input
     from mrcore.formats.text.line_order import LineOrder
     from mrcore.plan.options import Options
@@ -40,7 +40,7 @@ DISORDER = 1
 
 _SPELLING = COMMAND._replace(single="", tmp="-T")
 _BLOCK_BYTES = 256 << 10
-_BUDGET_LEAST = 16 * config.MIB  # a smaller -S is raised to this
+_BUDGET_MIN = 16 * config.MIB  # a smaller -S is raised to this
 # The memory that an in-process sort needs: copies of the text, plus a fixed number of bytes per line.
 _TEXT_COPIES = 4
 _LINE_BYTES = 64
@@ -136,7 +136,7 @@ def _budget_of(arguments: argparse.Namespace) -> int:
     if arguments.memory is not None:
         return config.parse_size(arguments.memory)
     if arguments.buffer_size is not None:
-        return max(_BUDGET_LEAST, min(arguments.buffer_size, resources.available_memory()))
+        return max(_BUDGET_MIN, min(arguments.buffer_size, resources.available_memory()))
     return resources.available_memory() // 2
 
 
@@ -174,7 +174,7 @@ def _blocks(source: Input, order: LineOrder, decoding: str) -> Generator[memoryv
         raise partial_record(source.path, size, order.record_size)
 
 
-def _reader(fd: int, source: Input) -> Reading:
+def _reader(fd: int, source: Input) -> ReadInto:
     """Returns a ``readinto``-style function that reads an input, decompressing it if needed.
 
     A file is read up to the size that it had when it was listed, and a pipe to its end.
@@ -328,7 +328,7 @@ def _run_job(
         options = options._replace(memory=_budget_of(arguments) - held_bytes)
     if options.tmp_limit is not None:
         options = options._replace(tmp_limit=options.tmp_limit - spooled_bytes)
-    options = _fitted(graph, options, arguments)
+    options = _fit_workers_and_memory(graph, options, arguments)
     report(graph, options, arguments, None if arguments.dry_run else perform(graph, options, arguments, sink))
 
 
@@ -344,7 +344,7 @@ def _job_sink(arguments: argparse.Namespace) -> tuple[Sink, str]:
     return parts, arguments.target.compression
 
 
-def _fitted(graph: StageGraph, options: Options, arguments: argparse.Namespace) -> Options:
+def _fit_workers_and_memory(graph: StageGraph, options: Options, arguments: argparse.Namespace) -> Options:
     """Returns options under which the job fits its memory budget, treating ``--parallel`` and ``-S`` as hints.
 
     First reduces the number of workers, then raises the budget, up to the available memory.

@@ -9,7 +9,7 @@ from __future__ import annotations
 import argparse
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.cli.parser import below
+from mrcore.cli.parser import subcommand_parsers
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -73,7 +73,7 @@ class Command(NamedTuple):
 
 def commands(parser: argparse.ArgumentParser) -> Iterator[Command]:
     """Yields all commands of the top-level parser, each before its subcommands."""
-    verbs = tuple(below(parser))
+    verbs = tuple(subcommand_parsers(parser))
     yield from _commands((), "", parser, verbs)
 
 
@@ -81,7 +81,7 @@ def _commands(
     path: tuple[str, ...], about: str, parser: argparse.ArgumentParser, verbs: tuple[str, ...]
 ) -> Iterator[Command]:
     """Yields the command that ``parser`` parses, and then all of its subcommands recursively."""
-    subparsers = below(parser)
+    subparsers = subcommand_parsers(parser)
     flags = tuple(
         Flag(
             tuple(action.option_strings),

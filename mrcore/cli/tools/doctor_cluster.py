@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 _FETCHED_BYTES = 8 << 20
 _OUTPUTS = 4
-_ANSWER_S = 20.0
+_REPLY_TIMEOUT_S = 20.0
 _RING_S = 20.0  # time allowed for the ring to form, or to detect dead members
 _DIALS_AT_ONCE = 32
 _FAULTS_SHOWN = 3
@@ -31,15 +31,15 @@ def checks_of(place: ClusterPlace, count_words: Callable[[Options], float]) -> d
         count_words: runs a small job, and returns how many seconds that took.
     """
     return {
-        "coordinator": functools.partial(_reach, place),
-        "addresses": functools.partial(_dial_workers, place),
-        "members": functools.partial(_meet, place),
+        "coordinator": functools.partial(_check_coordinator, place),
+        "addresses": functools.partial(_check_worker_addresses, place),
+        "members": functools.partial(_check_gossip_and_ring, place),
         "cluster count": functools.partial(_count, place, count_words),
         "outputs": functools.partial(_fetch, place),
     }
 
 
-def _reach(place: ClusterPlace) -> str:
+def _check_coordinator(place: ClusterPlace) -> str:
     """Opens a job to check that the coordinator responds, accepts the token and has workers of this build."""
     from mrcore.distributed.builds import own_build
     from mrcore.distributed.driver.cluster_place import cluster_at
@@ -61,7 +61,7 @@ def _reach(place: ClusterPlace) -> str:
     return f"answers in {1000 * seconds:.0f} ms and accepts the token; {executor.slots} tasks can run at a time"
 
 
-def _dial_workers(place: ClusterPlace) -> str:
+def _check_worker_addresses(place: ClusterPlace) -> str:
     """Checks that no worker was rejected, and that this machine and other workers can reach every data port."""
     from concurrent.futures import ThreadPoolExecutor
 
@@ -72,7 +72,7 @@ def _dial_workers(place: ClusterPlace) -> str:
     from mrcore.net.port_tls import dialler_context
     from mrcore.wire.view_messages import AskView, SeenWorker, View
 
-    view = ask(cluster_at(place), AskView(), View, _ANSWER_S)
+    view = ask(cluster_at(place), AskView(), View, _REPLY_TIMEOUT_S)
     workers = [worker for worker in view.workers if worker.addresses and worker.state in _CONNECTED]
     public_hosts = {worker.host for worker in workers if not are_loopback(worker.addresses)}
     tls = dialler_context()
@@ -98,7 +98,7 @@ def _dial_workers(place: ClusterPlace) -> str:
     return f"the data ports of {len(workers)} workers answer"
 
 
-def _meet(place: ClusterPlace) -> str:
+def _check_gossip_and_ring(place: ClusterPlace) -> str:
     """Checks that the coordinator receives gossip from all connected workers, and that the ring is consistent."""
     from mrcore.distributed.driver.cluster_place import cluster_at
     from mrcore.distributed.driver.question import ask
@@ -109,12 +109,14 @@ def _meet(place: ClusterPlace) -> str:
     timeout_error = WorkerLostError("the coordinator does not answer: see its log")
     if cluster.proves:
         return "skipped: PBFT coordinators do not take part in gossip"
-    members = ask(cluster, AskMembers(), MembersView, _ANSWER_S, timeout_error).members
+    members = ask(cluster, AskMembers(), MembersView, _REPLY_TIMEOUT_S, timeout_error).members
     live_names = [member.name for member in members if member.status != "dead"]
     data_port = next(
         (", ".join(member.addresses) for member in members if member.name.startswith("~")), "its data port"
     )
-    workers = [worker for worker in ask(cluster, AskView(), View, _ANSWER_S, timeout_error).workers if worker.addresses]
+    workers = [
+        worker for worker in ask(cluster, AskView(), View, _REPLY_TIMEOUT_S, timeout_error).workers if worker.addresses
+    ]
     if silent := [worker.name for worker in workers if worker.name not in live_names]:
         raise WorkerLostError(
             f"the coordinator gets no gossip from {', '.join(silent[:5])}: let workers connect to {data_port}, or "
@@ -122,7 +124,7 @@ def _meet(place: ClusterPlace) -> str:
         )
     deadline = time.monotonic() + _RING_S
     while True:
-        ring = ask(cluster, AskRing(), RingView, _ANSWER_S, timeout_error)
+        ring = ask(cluster, AskRing(), RingView, _REPLY_TIMEOUT_S, timeout_error)
         problem = ring.fault or ("" if ring.seats or ring.hosts < ring.hosts_min else "no ring has formed")
         if not problem:
             break

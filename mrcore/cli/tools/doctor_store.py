@@ -41,7 +41,7 @@ class StoreChecks:
         literal = key if is_http(root) else re.sub(r"(?s)[^/]*[*?[].*", "", key)
         self._place = f"{root}/{literal}"  # the object or directory, without any glob pattern
         self._folder = self._place.removesuffix("/") + "/"
-        self._found: list[StoredObject] = []
+        self._objects: list[StoredObject] = []
         self._can_clean_up = False  # an object was created and deleted
 
     def checks(self) -> dict[str, Check]:
@@ -86,26 +86,26 @@ class StoreChecks:
     def _list(self) -> str | tuple[str, list[str]]:
         """Checks that the URL can be listed or names an object, and remembers the objects for the read check."""
         can_list = access.store_of(self.url).can_list
-        with self._explained():
+        with self._with_remedies():
             if not can_list or not self._place.endswith("/"):
                 # The listing below gives a better error.
                 with contextlib.suppress(InputError) if can_list else contextlib.nullcontext():
-                    self._found = list(filter(None, [access.head(self._place)]))
-            if self._found:
+                    self._objects = list(filter(None, [access.head(self._place)]))
+            if self._objects:
                 self._folder = self._place.rpartition("/")[0] + "/"
-            if not can_list and not self._found:
+            if not can_list and not self._objects:
                 raise InputError(f"not found: {self.url}: name a file, because this store cannot list directories")
             if not can_list:
                 return "this store has no listings, so a URL names one file"
             try:
                 listed = access.list_folder(self._folder, deep=True, most=LISTED_MAX)
             except InputError as error:
-                if not self._found or not access.is_denied(error):
+                if not self._objects or not access.is_denied(error):
                     raise
                 return "denied", [
                     "jobs can read objects only by their exact names: to use patterns, ask for permission to list"
                 ]
-        self._found += listed
+        self._objects += listed
         count = (
             f"{len(listed)}{' or more' if len(listed) == LISTED_MAX else ''} object{'s' if len(listed) != 1 else ''}"
         )
@@ -113,10 +113,10 @@ class StoreChecks:
 
     def _read(self) -> str:
         """Checks ranged reads, by reading one byte of an object that the list check found."""
-        readable = next((candidate for candidate in self._found if candidate.size > 1), None)
+        readable = next((candidate for candidate in self._objects if candidate.size > 1), None)
         if readable is None:
             return "not tried: there is nothing to read"
-        with self._explained():
+        with self._with_remedies():
             access.read_range(readable, 1, 2)
         return f"byte 1 of {readable.url}"
 
@@ -130,7 +130,7 @@ class StoreChecks:
         is_denied = False
         warnings = list[str]()
         try:
-            with self._explained():
+            with self._with_remedies():
                 try:
                     if not access.put_new(probe, b"first"):
                         raise MrcoreError(
@@ -165,7 +165,7 @@ class StoreChecks:
         if not self._can_clean_up or getattr(access.store_of(self.url), "archives", False):
             return "not tried: it needs an object that can be written, read and deleted"
         probe = StoredObject(f"{self._folder}{PROBE}{os.urandom(8).hex()}", 1, "")
-        with self._explained():
+        with self._with_remedies():
             access.put(probe.url, b"?")
             try:
                 copying.check_copy(probe, self._folder)
@@ -175,7 +175,7 @@ class StoreChecks:
         return "the store can give parts their names", [warning] if warning else []
 
     @contextlib.contextmanager
-    def _explained(self) -> Iterator[None]:
+    def _with_remedies(self) -> Iterator[None]:
         """Rewrites store errors to name the setting to change, instead of advising to run ``mrcore doctor``."""
         try:
             yield
@@ -187,6 +187,6 @@ class StoreChecks:
                 remedy = f"correct {variables}" if variables else "correct the credentials"
                 remedy = "remove anonymous and set credentials" if self._settings.anonymous else remedy
                 text += f": {remedy}, or ask for permission to do this"
-            elif not self._found and error.__context__ is not None and hasattr(store, "endpoint"):
+            elif not self._objects and error.__context__ is not None and hasattr(store, "endpoint"):
                 text += f"; requests go to {self._endpoint()}: name another with {self._store_argument},endpoint=URL"
             raise type(error)(text) from None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from mrcore.cli.parser import Commands, add_command, below, print_help
+from mrcore.cli.parser import Commands, add_command, subcommand_parsers, print_help
 from mrcore.errors import UsageError, did_you_mean, shown
 
 
@@ -19,7 +19,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Prints the full help page of the named command."""
     parser: argparse.ArgumentParser = arguments.parser
     for word in arguments.words:
-        subcommands = below(parser)
+        subcommands = subcommand_parsers(parser)
         if word not in subcommands:
             from mrcore.cli.guesses.advice import for_unknown_command
 

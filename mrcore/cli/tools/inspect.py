@@ -13,7 +13,7 @@ import sys
 
 from mrcore.base.urls import is_url
 from mrcore.cli.arguments.input_options import add_store
-from mrcore.cli.arguments.store_urls import named, object_at, pieces_of
+from mrcore.cli.arguments.store_urls import normalized_input_path, object_at, pieces_of
 from mrcore.cli.parser import Commands, add_command, add_verbose
 from mrcore.cli.printing.output import check_open, write_out
 from mrcore.cli.tools.inspect_journal import journal_lines
@@ -27,11 +27,11 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.run_footer import Segment
     from mrcore.storage.intermediate.runfile import RunReader
 
-KNOWN = "inspect reads run files, journals, output directories and their _manifest.json"
+SUPPORTED_FILES_HINT = "inspect reads run files, journals, output directories and their _manifest.json"
 MANIFEST = b"_manifest.json"
 MANIFEST_BYTES_MAX = 64 << 20  # about 100 times the size of a manifest with the maximum number of parts
 READ_BYTES = 1 << 20
-LINES_A_WRITE = 1000
+LINES_PER_WRITE = 1000
 
 _NOTES = """\
 A run file is shown with one line per segment: partition, run number, byte offset, records, raw and stored size, and raw
@@ -64,11 +64,11 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if arguments.records is not None and arguments.records < -1:
         raise UsageError(f"--records out of range: {arguments.records}: write 0 or more")
     check_open()
-    path = named(arguments.file)
+    path = normalized_input_path(arguments.file)
     is_directory = object_at(path) is None if is_url(path) else os.path.isdir(path)
     manifest = os.path.join(path, MANIFEST) if is_directory else path
     if is_directory and not (object_at(manifest) or os.path.lexists(manifest)):
-        raise InputError(f"not a finished output directory: {shown(path)}: {KNOWN}")
+        raise InputError(f"not a finished output directory: {shown(path)}: {SUPPORTED_FILES_HINT}")
     if os.path.basename(manifest) == MANIFEST:
         _write_lines(output_lines(manifest))
     elif is_url(path):  # run files and journals are never in a store
@@ -78,7 +78,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     elif magic == b"mrcrun":
         _write_lines(run_lines(path, blocks=arguments.blocks, records=arguments.records))
     else:
-        raise InputError(f"not an mrcore file: {shown(path)}: {KNOWN}")
+        raise InputError(f"not an mrcore file: {shown(path)}: {SUPPORTED_FILES_HINT}")
     return 0
 
 
@@ -88,7 +88,7 @@ def _write_lines(lines: Iterable[str]) -> None:
     try:
         for line in lines:
             batch.append(line)
-            if len(batch) == LINES_A_WRITE:
+            if len(batch) == LINES_PER_WRITE:
                 write_out(*batch)
                 batch.clear()
     except BaseException:
@@ -307,7 +307,7 @@ def _read_manifest(path: bytes) -> list[dict[str, Any]]:
     from mrcore.storage.inputs.mapped import sample
 
     if os.path.exists(path) and not os.path.isfile(path):
-        raise InputError(f"not an mrcore file: {shown(path)}: {KNOWN}")
+        raise InputError(f"not an mrcore file: {shown(path)}: {SUPPORTED_FILES_HINT}")
     try:
         manifest = json.loads(sample(path, 0, MANIFEST_BYTES_MAX))
         if manifest["format"] != "mrcore-output":
@@ -319,7 +319,7 @@ def _read_manifest(path: bytes) -> list[dict[str, Any]]:
         if not isinstance(parts, list):
             raise ValueError("the field 'parts' is not a list")
         for index, part in enumerate(parts):
-            if part_problem := _wrong_with(part, version):
+            if part_problem := _part_entry_problem(part, version):
                 raise ValueError(f"part {index}: {part_problem}")
     except (ValueError, KeyError, TypeError, RecursionError) as error:
         problem = f"the field {error} is missing" if isinstance(error, KeyError) else str(error)
@@ -328,7 +328,7 @@ def _read_manifest(path: bytes) -> list[dict[str, Any]]:
     return parts
 
 
-def _wrong_with(part: object, version: int) -> str:
+def _part_entry_problem(part: object, version: int) -> str:
     """Returns why an entry of a manifest is not a valid part; an empty string if it is."""
     from mrcore.storage.outputs.manifest import is_part_name, is_relative
 

@@ -63,7 +63,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     simulated_ns = 0
     story = None
     for seed in seeds:
-        trace = Trace(0, _tell) if arguments.verbose else Trace()
+        trace = Trace(0, _print_trace) if arguments.verbose else Trace()
         try:
             story = try_seed(seed, trace)
         except BrokenLawError as error:
@@ -78,7 +78,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if arguments.coverage:
         write_out(coverage.table().rstrip("\n"))
     if arguments.seed is not None and story is not None:
-        write_out(_ending(story))
+        write_out(_summary_line(story))
     else:
         seconds = time.monotonic() - started
         write_out(
@@ -87,11 +87,11 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     return 0
 
 
-def _tell(lines: str) -> None:
+def _print_trace(lines: str) -> None:
     write_out(lines.rstrip("\n"))
 
 
-def _ending(story: Story) -> str:
+def _summary_line(story: Story) -> str:
     """Returns a one-line summary of a simulation: its duration, trace length, job outcomes and trace digest."""
     outcomes = ", ".join(f"{job} {outcome}" for job, outcome in story.outcomes.items())
     lines = f"{len(story.trace):,} lines"

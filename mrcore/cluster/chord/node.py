@@ -79,7 +79,7 @@ class ChordNode:
         self.successors: tuple[Member, ...] = ()
         self.routes = Routes(me)
         self._questions = Questions(me, config, rng)
-        self._waits_for = 0  # the ID of the request whose reply may change the successors
+        self._stabilise_request_id = 0  # the ID of the request whose reply may change the successors
         self._others_wait = False
         self._finger = BITS  # the exponent of the finger that was refreshed last
 
@@ -100,14 +100,14 @@ class ChordNode:
         """Starts joining the ring that the contacts belong to. :class:`ReportMembership` reports the outcome."""
         search = Search(self.me.id, self._ask_to_join, for_predecessor=True)
         search.add(contacts)
-        self._go_on(search)
+        self._continue_search(search)
         return self._take_actions()
 
     def leave(self) -> list[Action]:
         """Leaves the ring. Other nodes handle this like a failure, but their requests are refused without a timeout."""
         self.predecessor = None
         self.successors = ()
-        self._questions.abandon(self._waits_for)
+        self._questions.abandon(self._stabilise_request_id)
         return self._take_actions()
 
     def look_up(self, place: int, number: int = 0, contacts: Iterable[Member] = ()) -> list[Action]:
@@ -119,9 +119,9 @@ class ChordNode:
         search = Search(place, partial(self._end_lookup, number))
         if others := tuple(contacts):
             search.add(others)
-            self._go_on(search)
+            self._continue_search(search)
         else:
-            self._start_here(search)
+            self._start_search_locally(search)
         return self._take_actions()
 
     def visit(self, member: Member, number: int = 0) -> list[Action]:
@@ -143,7 +143,7 @@ class ChordNode:
             if not isinstance(message, Notice):
                 self._answer(NotMember, message)
         else:
-            self._handle_question(message)
+            self._handle_request(message)
         return self._take_actions()
 
     def handle_timer(self, kind: TimerKind, number: int) -> list[Action]:
@@ -153,14 +153,14 @@ class ChordNode:
         elif kind is TimerKind.ABANDON:
             self._questions.abandon(number)
         elif self.successors:
-            self._plan_look()
-            self._look_for_finger()
+            self._schedule_stabilisation()
+            self._refresh_next_finger()
             self._stabilise()
         return self._take_actions()
 
-    def _handle_question(self, message: Message) -> None:
+    def _handle_request(self, message: Message) -> None:
         if isinstance(message, AskState):
-            self._tell_state(message)
+            self._reply_with_state(message)
         elif isinstance(message, AskStep):
             step = self._step(message.place)
             self._answer(Step, message, step.predecessor, step.successors, step.closer)
@@ -174,17 +174,17 @@ class ChordNode:
     def _ask_to_join(self, search: Search) -> None:
         """Requests the neighbours of the predecessor that the search found, or reports that joining failed."""
         if search.predecessor is None:
-            self._report(False)
+            self._report_membership(False)
         else:
-            self._questions.ask(AskState, search.predecessor, self._hear_join)
+            self._questions.ask(AskState, search.predecessor, self._on_join_reply)
 
-    def _hear_join(self, member: Member, state: State | None) -> None:
+    def _on_join_reply(self, member: Member, state: State | None) -> None:
         """Joins the ring between ``member`` and its successor, or reports failure if this node does not belong there.
 
         Both neighbours come from a single reply, because a member could join or fail between two replies.
         """
         if state is None or not between(member.id, self.me.id, state.successors[0].id):
-            self._report(False)
+            self._report_membership(False)
         else:
             self._become_member(member, state.successors)
             self._stabilise()  # immediately, so that the successor soon learns of this node
@@ -192,39 +192,39 @@ class ChordNode:
     def _become_member(self, predecessor: Member, successors: tuple[Member, ...]) -> None:
         self.predecessor = predecessor
         self.successors = successors
-        self._plan_look()
-        self._report(True)
+        self._schedule_stabilisation()
+        self._report_membership(True)
 
     # ---- ring maintenance ------------------------------------------------------------------------------------------
 
-    def _plan_look(self) -> None:
+    def _schedule_stabilisation(self) -> None:
         """Schedules the next stabilisation round, with jitter so that nodes do not all find their successors busy."""
         period_ns = self._config.stabilise_ns
         self._set_timer(TimerKind.STABILISE, 0, self._rng.randint(period_ns // 2, period_ns * 3 // 2))
 
     def _stabilise(self) -> None:
         """Asks the successor for its neighbours."""
-        if self._waits_for in self._questions:
+        if self._stabilise_request_id in self._questions:
             return
         if self.successors[0].name:
-            self._ask_state(self.successors[0], self._hear_successor)
+            self._ask_state(self.successors[0], self._on_successor_reply)
         else:  # only placeholders remain in the successor list
             self.predecessor = None
             self.successors = ()
-            self._report(False)
+            self._report_membership(False)
 
-    def _hear_successor(self, successor: Member, state: State | None) -> None:
+    def _on_successor_reply(self, successor: Member, state: State | None) -> None:
         """Adopts a live successor's list or drops a dead successor, then queries a closer node if there is one."""
         if state is None:
             self.successors = drop_first(self.successors)
         else:
             self.successors = (successor, *state.successors[:-1])
             if between(self.me.id, state.predecessor.id, successor.id):
-                self._ask_state(state.predecessor, self._hear_closer)
+                self._ask_state(state.predecessor, self._on_closer_successor_reply)
                 return
         self._notify()
 
-    def _hear_closer(self, closer: Member, state: State | None) -> None:
+    def _on_closer_successor_reply(self, closer: Member, state: State | None) -> None:
         """Adopts a closer node as the successor if it replied.
 
         The node must reply itself, because the member that named it may not know that it is dead.
@@ -244,39 +244,39 @@ class ChordNode:
         if between(self.predecessor.id, sender.id, self.me.id):
             self.predecessor = sender
         elif sender != self.predecessor:
-            self._questions.ask(Ping, self.predecessor, partial(self._hear_predecessor, sender))
+            self._questions.ask(Ping, self.predecessor, partial(self._on_predecessor_ping_reply, sender))
 
-    def _hear_predecessor(self, sender: Member, predecessor: Member, alive: Alive | None) -> None:
+    def _on_predecessor_ping_reply(self, sender: Member, predecessor: Member, alive: Alive | None) -> None:
         """Replaces the predecessor with the sender of a notice if the predecessor did not reply to a ping."""
         if alive is None and predecessor == self.predecessor:
             self.predecessor = sender
 
     def _ask_state(self, member: Member, on_reply: Callable[[Member, State | None], None]) -> None:
         """Requests a member's neighbours. This node replies ``Busy`` to such requests until its own completes."""
-        self._waits_for = self._questions.ask(AskState, member, on_reply)
+        self._stabilise_request_id = self._questions.ask(AskState, member, on_reply)
         self._others_wait = False
 
-    def _tell_state(self, message: Message) -> None:
+    def _reply_with_state(self, message: Message) -> None:
         """Replies with this node's neighbours, or with ``Busy`` while they may be about to change.
 
         The first ``Busy`` reply sets a timer that abandons this node's own request, to break a cycle of waiting nodes.
         """
-        if self._waits_for not in self._questions:
+        if self._stabilise_request_id not in self._questions:
             self._answer(State, message, self.predecessor, self.successors)
             return
         self._answer(Busy, message)
         if not self._others_wait:
             self._others_wait = True
             delay_ns = (self._config.tries + self._rng.randint(*PATIENCE)) * self._config.answer_ns
-            self._set_timer(TimerKind.ABANDON, self._waits_for, delay_ns)
+            self._set_timer(TimerKind.ABANDON, self._stabilise_request_id, delay_ns)
 
     # ---- finding keys ----------------------------------------------------------------------------------------------
 
     def _search(self, place: int, on_done: Callable[[Search], None]) -> None:
         """Starts a lookup for a position, and calls ``on_done`` with the finished search."""
-        self._start_here(Search(place, on_done))
+        self._start_search_locally(Search(place, on_done))
 
-    def _start_here(self, search: Search) -> None:
+    def _start_search_locally(self, search: Search) -> None:
         """Starts a search from this node's routing state, trying the likely owner first if one is known."""
         if self.successors:
             search.take(self.me, self._step(search.place))
@@ -284,9 +284,9 @@ class ChordNode:
         if search.owner is None and guess is not None:
             self._ask_step(search, guess)
         else:
-            self._go_on(search)
+            self._continue_search(search)
 
-    def _go_on(self, search: Search) -> None:
+    def _continue_search(self, search: Search) -> None:
         """Queries the search's next candidate, or calls its completion callback if none is left."""
         if member := search.choose():
             self._ask_step(search, member)
@@ -295,9 +295,9 @@ class ChordNode:
 
     def _ask_step(self, search: Search, member: Member) -> None:
         """Requests the next hops of a search from a member."""
-        self._questions.ask(AskStep, member, partial(self._hear_step, search), search.place)
+        self._questions.ask(AskStep, member, partial(self._on_step_reply, search), search.place)
 
-    def _hear_step(self, search: Search, member: Member, step: Step | None) -> None:
+    def _on_step_reply(self, search: Search, member: Member, step: Step | None) -> None:
         """Records a member's reply to a lookup, or its timeout, and continues the search."""
         if step is None:
             search.timeouts += 1
@@ -305,7 +305,7 @@ class ChordNode:
         else:
             search.hops += 1
             search.take(member, step)
-        self._go_on(search)
+        self._continue_search(search)
 
     def _step(self, place: int) -> Step:
         """Returns this node's reply to a lookup: its neighbours, and the known members closest to the position."""
@@ -317,16 +317,16 @@ class ChordNode:
         end = EndLookup(number, search.place, search.owner, search.successors, search.hops, search.timeouts)
         self._questions.actions.append(end)
 
-    def _look_for_finger(self) -> None:
+    def _refresh_next_finger(self) -> None:
         """Refreshes one finger table entry, going from the farthest down to the range that the successors cover."""
         self._finger -= 1
         place = (self.me.id + (1 << self._finger)) % SIZE
         if self._finger == 0 or not between(self.successors[-1].id, place, self.me.id):
             self._finger = BITS
         else:
-            self._search(place, partial(self._take_finger, self._finger))
+            self._search(place, partial(self._store_finger, self._finger))
 
-    def _take_finger(self, exponent: int, search: Search) -> None:
+    def _store_finger(self, exponent: int, search: Search) -> None:
         if search.owner is not None and search.owner != self.me:
             self.routes.fingers[exponent] = search.owner
 
@@ -336,7 +336,7 @@ class ChordNode:
         """Queues a reply of the given message type to a request."""
         self._questions.actions.append(Send(kind(self.me, request.sender, request.number, *fields)))
 
-    def _report(self, is_member: bool) -> None:
+    def _report_membership(self, is_member: bool) -> None:
         self._questions.actions.append(ReportMembership(is_member))
 
     def _set_timer(self, kind: TimerKind, number: int, after_ns: int) -> None:

@@ -80,7 +80,7 @@ class Search:
     """
 
     __slots__ = (
-        "_asked", "_behind", "_choices", "_distance", "_for_predecessor", "hops", "owner", "place", "predecessor",
+        "_asked", "_owner_candidates", "_choices", "_distance", "_for_predecessor", "hops", "owner", "place", "predecessor",
         "successors", "then", "timeouts",
     )  # fmt: skip
 
@@ -95,7 +95,7 @@ class Search:
         self.timeouts = 0
         self._distance = SIZE  # from the predecessor to the target position
         # The predecessor's successors; None once the search has passed the target.
-        self._behind: tuple[Member, ...] | None = ()
+        self._owner_candidates: tuple[Member, ...] | None = ()
         self._asked: set[int] = set()
         self._choices: dict[int, Member] = {}  # the members left to query, by their distance from the target
 
@@ -106,33 +106,35 @@ class Search:
             if member.id not in self._asked:
                 self._asked.add(member.id)
                 return member
-        if self._behind is None or self._for_predecessor:
+        if self._owner_candidates is None or self._for_predecessor:
             return None
-        candidates = self._behind
-        self._behind = None
-        self._add_behind(member for member in candidates if _before(member, self.place) >= self._distance)
+        candidates = self._owner_candidates
+        self._owner_candidates = None
+        self._add_owner_candidates(
+            member for member in candidates if _distance_to(member, self.place) >= self._distance
+        )
         return self.choose()
 
     def add(self, members: Iterable[Member]) -> None:
         """Adds as candidates the members that are closer to the target than any member that has replied."""
         for member in members:
-            if member.name and (distance := _before(member, self.place)) < self._distance:
+            if member.name and (distance := _distance_to(member, self.place)) < self._distance:
                 self._choices[distance] = member
 
     def take(self, member: Member, step: Step) -> None:
         """Records a member's reply, which may make it the owner or the closest predecessor so far."""
-        is_owner = _before(step.predecessor, self.place) <= _before(step.predecessor, member.id)
-        if self._behind is None or (is_owner and not self._for_predecessor):
+        is_owner = _distance_to(step.predecessor, self.place) <= _distance_to(step.predecessor, member.id)
+        if self._owner_candidates is None or (is_owner and not self._for_predecessor):
             self.owner = member
             self.successors = step.successors
-            self._behind = None
+            self._owner_candidates = None
             self._choices = {}
             if not is_owner:  # a new member has joined just before this one, and its predecessor does not know yet
-                self._add_behind([step.predecessor])
-        elif (distance := _before(member, self.place)) < self._distance:
+                self._add_owner_candidates([step.predecessor])
+        elif (distance := _distance_to(member, self.place)) < self._distance:
             self.predecessor = member
             self._distance = distance
-            self._behind = step.successors
+            self._owner_candidates = step.successors
             self._choices = {
                 candidate_distance: candidate
                 for candidate_distance, candidate in self._choices.items()
@@ -140,11 +142,11 @@ class Search:
             }
             self.add((*step.successors, *step.closer))
 
-    def _add_behind(self, members: Iterable[Member]) -> None:
+    def _add_owner_candidates(self, members: Iterable[Member]) -> None:
         """Adds members at or after the target position as candidates, skipping placeholders."""
         self._choices |= {(member.id - self.place) % SIZE: member for member in members if member.name}
 
 
-def _before(member: Member, place: int) -> int:
+def _distance_to(member: Member, place: int) -> int:
     """Returns the clockwise gap from a member to a position. A member exactly at the position is the farthest."""
     return (place - member.id - 1) % SIZE

@@ -31,7 +31,7 @@ CHECKS = 64
 """The maximum number of values that a member rewrites in one stabilisation round."""
 
 
-class _Holders:
+class _ReplicaRequest:
     """Sends one request to a value's replicas, one member per host, until enough have replied or none is left.
 
     Args:
@@ -44,10 +44,10 @@ class _Holders:
         left: the members that did not need to be asked.
     """
 
-    __slots__ = ("_ask", "_open", "_then", "answers", "left")
+    __slots__ = ("_ask", "_pending_count", "_then", "answers", "left")
 
     def __init__(
-        self, members: Iterable[Member], ask: Callable[[Member, Then], object], then: Callable[[_Holders], None]
+        self, members: Iterable[Member], ask: Callable[[Member, Then], object], then: Callable[[_ReplicaRequest], None]
     ) -> None:
         first_by_host: dict[str, Member] = {}
         for member in members:
@@ -56,28 +56,28 @@ class _Holders:
         self.left = list(first_by_host.values())
         self._ask = ask
         self._then = then
-        self._open = 0
+        self._pending_count = 0
         self.answers: list[tuple[Member, Answer]] = []
 
     def start(self, count: int) -> None:
         """Sends the request to ``count`` members. Each member that does not reply is replaced by the next one."""
         for _ in range(min(count, len(self.left))):
             self._ask_next()
-        if not self._open:
+        if not self._pending_count:
             self._then(self)
 
     def _ask_next(self) -> None:
-        self._open += 1
-        self._ask(self.left.pop(0), self._hear)
+        self._pending_count += 1
+        self._ask(self.left.pop(0), self._on_reply)
 
-    def _hear(self, member: Member, answer: Answer | None) -> None:
+    def _on_reply(self, member: Member, answer: Answer | None) -> None:
         """Records a reply, or tries the next member after a timeout. Finishes when no request is pending."""
-        self._open -= 1
+        self._pending_count -= 1
         if answer is not None:
             self.answers.append((member, answer))
         elif self.left:
             self._ask_next()
-        if not self._open:
+        if not self._pending_count:
             self._then(self)
 
 
@@ -107,14 +107,14 @@ class ValueNode(ChordNode):
         self._join = join
         self._copies = copies
         self.values: dict[int, bytes] = {}
-        self._stores = 0
-        self._stored: dict[int, int] = {}  # the sequence number of the last store at each position
+        self._last_version = 0
+        self._versions: dict[int, int] = {}  # the sequence number of the last store at each position
         self._neighbours: object = None
         self._unchecked: dict[int, None] = {}  # an ordered set of the positions to rewrite
 
     def write(self, place: int, state: bytes, number: int = 0) -> list[Action]:
         """Merges a state into the value at a position. The :class:`EndWrite` with this number counts the copies."""
-        self._write(place, state, lambda holders: self._tell(EndWrite(number, place, len(holders.answers))))
+        self._write(place, state, lambda holders: self._queue_action(EndWrite(number, place, len(holders.answers))))
         return self._take_actions()
 
     def read(self, place: int, number: int = 0) -> list[Action]:
@@ -128,13 +128,13 @@ class ValueNode(ChordNode):
         if old is None:
             self._unchecked[place] = None  # this may be a late message for a value that was already dropped here
         self.values[place] = self._join(old or state, state)  # merging a first state with itself validates it
-        self._stores += 1  # never reused, even if the value is dropped and received again
-        self._stored[place] = self._stores
+        self._last_version += 1  # never reused, even if the value is dropped and received again
+        self._versions[place] = self._last_version
 
     def drop(self, is_over: Callable[[bytes], bool]) -> None:
         """Drops the values for which ``is_over`` is true. All replicas must agree, or the others restore them."""
         for place in [place for place, state in self.values.items() if is_over(state)]:
-            del self.values[place], self._stored[place]
+            del self.values[place], self._versions[place]
 
     def hand_over(self) -> list[Action]:
         """Sends each value to the members that will hold it after this node leaves. Call just before :meth:`leave`."""
@@ -150,10 +150,10 @@ class ValueNode(ChordNode):
         """Handles an expired timer."""
         actions = super().handle_timer(kind, number)
         if kind is TimerKind.STABILISE and self.successors:
-            self._check_some()
+            self._rewrite_pending_values()
         return actions + self._take_actions()
 
-    def _handle_question(self, message: Message) -> None:
+    def _handle_request(self, message: Message) -> None:
         if isinstance(message, Store):
             self.keep(message.place, message.state)
             self._answer(Alive, message)
@@ -164,16 +164,16 @@ class ValueNode(ChordNode):
                 self._unchecked[message.place] = None
             self._answer(Alive, message)
         else:
-            super()._handle_question(message)
+            super()._handle_request(message)
 
     # ---- asking the holders ----------------------------------------------------------------------------------------
 
-    def _write(self, place: int, state: bytes, on_done: Callable[[_Holders], None]) -> None:
+    def _write(self, place: int, state: bytes, on_done: Callable[[_ReplicaRequest], None]) -> None:
         """Stores a state on the replicas of a position, then calls ``on_done``."""
         self._ask_holders(place, on_done, Store, place, state)
 
     def _ask_holders(
-        self, place: int, on_done: Callable[[_Holders], None], kind: Callable[..., Message], *fields: object
+        self, place: int, on_done: Callable[[_ReplicaRequest], None], kind: Callable[..., Message], *fields: object
     ) -> None:
         """Looks up the replicas of a position, sends each a request of type ``kind``, then calls ``on_done``."""
 
@@ -182,22 +182,22 @@ class ValueNode(ChordNode):
 
         def start(search: Search) -> None:
             members = (search.owner, *search.successors) if search.owner else ()
-            _Holders(members, ask, on_done).start(self._copies)
+            _ReplicaRequest(members, ask, on_done).start(self._copies)
 
         self._search(place, start)
 
-    def _end_read(self, place: int, number: int, holders: _Holders) -> None:
+    def _end_read(self, place: int, number: int, holders: _ReplicaRequest) -> None:
         """Merges the replicas' states and reports the result, writing it back if any replica differs (read repair)."""
         replies = [answer.state for _, answer in holders.answers if isinstance(answer, Value)]
         states = [state for state in replies if state is not None]
         state = reduce(self._join, states) if states else None
         if state is not None and any(reply != state for reply in replies):
             self._write(place, state, lambda _: None)
-        self._tell(EndRead(number, place, state, len(replies)))
+        self._queue_action(EndRead(number, place, state, len(replies)))
 
     # ---- keeping values where they belong --------------------------------------------------------------------------
 
-    def _check_some(self) -> None:
+    def _rewrite_pending_values(self) -> None:
         """Rewrites a batch of queued values. A change of neighbours queues all values, as their replicas may move."""
         if self._neighbours != (neighbours := (self.predecessor, self.successors)):
             self._neighbours = neighbours
@@ -205,9 +205,9 @@ class ValueNode(ChordNode):
         for place in list(islice(self._unchecked, CHECKS)):
             del self._unchecked[place]
             if (state := self.values.get(place)) is not None:
-                self._write(place, state, partial(self._end_check, place, self._stored[place]))
+                self._write(place, state, partial(self._finish_rewrite, place, self._versions[place]))
 
-    def _end_check(self, place: int, version: int, holders: _Holders) -> None:
+    def _finish_rewrite(self, place: int, version: int, holders: _ReplicaRequest) -> None:
         """Drops a rewritten value if enough other members hold it, or requeues it if that is not yet certain.
 
         A value that was stored here again during the rewrite is kept, because its sender may rely on this node and drop
@@ -219,10 +219,10 @@ class ValueNode(ChordNode):
                 self._questions.ask(Check, member, lambda *_: None, place)
         if is_replicated and any(member == self.me for member, _ in holders.answers):
             return
-        if is_replicated and self._stored.get(place) == version:
-            del self.values[place], self._stored[place]
+        if is_replicated and self._versions.get(place) == version:
+            del self.values[place], self._versions[place]
         elif place in self.values:
             self._unchecked[place] = None
 
-    def _tell(self, action: Action) -> None:
+    def _queue_action(self, action: Action) -> None:
         self._questions.actions.append(action)

@@ -57,14 +57,14 @@ class Causal(Lattice):
 
     def join(self, other: Self, /) -> bool:
         """Merges ``other`` into this state, or returns False if it is stale. A delta costs time linear in its size."""
-        if self._is_late(other):
+        if self._is_stale(other):
             return False
         for dot in other.context.among(self._live):
             if dot not in other._live:
-                self._take(dot)
+                self._remove_entry(dot)
         for dot, path in other._live.items():
             if dot not in self.context:
-                self._put(dot, path)
+                self._add_entry(dot, path)
         self.context.join(other.context)
         return True
 
@@ -91,7 +91,7 @@ class Causal(Lattice):
         )
         return msgspec.msgpack.encode(form)
 
-    def _read(self, data: bytes) -> Self:
+    def _parse_state(self, data: bytes) -> Self:
         """Parses and validates an encoded state of this kind."""
         form = msgspec.msgpack.decode(data, type=_Form)
         state = self._empty()
@@ -112,10 +112,10 @@ class Causal(Lattice):
                 raise ValueError(
                     "the state has an entry that is a duplicate, is outside its causal context, or is of another kind"
                 )
-            state._put(dot, path)
+            state._add_entry(dot, path)
         return state
 
-    def _is_late(self, other: Self) -> bool:
+    def _is_stale(self, other: Self) -> bool:
         """Returns whether ``other`` predates a prune and has an entry of a pruned replica that this state lacks."""
         pruned_below = self.context.pruned_below
         return other.context.pruned_below < pruned_below and any(
@@ -130,7 +130,7 @@ class Causal(Lattice):
         if replica is not None:
             dot = self.context.next_dot(replica)
             delta.context.add(dot)
-            delta._put(dot, path)
+            delta._add_entry(dot, path)
         self.join(delta)
         return delta
 
@@ -138,8 +138,8 @@ class Causal(Lattice):
         """Returns an empty state of the same kind."""
         return type(self)(context)
 
-    def _put(self, dot: Dot, path: Path) -> None:
+    def _add_entry(self, dot: Dot, path: Path) -> None:
         self._live[dot] = path
 
-    def _take(self, dot: Dot) -> None:
+    def _remove_entry(self, dot: Dot) -> None:
         del self._live[dot]

@@ -53,7 +53,7 @@ class GCounter(Lattice):
         """Merges the counts of ``other``, ignoring replicas that were pruned here."""
         counts = self._counts
         if other._pruned > self._pruned:
-            self._forget(other._pruned)
+            self._drop_pruned_replicas(other._pruned)
         pruned_below = self._pruned[0]
         for replica, count in other._counts.items():
             if count > counts.get(replica, 0) and replica[0] >= pruned_below:
@@ -72,13 +72,13 @@ class GCounter(Lattice):
         if incarnation > self._pruned[0]:
             pruned_total = sum(count for replica, count in self._counts.items() if replica.incarnation < incarnation)
             # Only forged counts can reach NUMBER_MAX.
-            self._forget((incarnation, min(self._pruned[1] + pruned_total, NUMBER_MAX)))
+            self._drop_pruned_replicas((incarnation, min(self._pruned[1] + pruned_total, NUMBER_MAX)))
 
     def encode(self) -> bytes:
         """Returns the state as bytes."""
         return msgspec.msgpack.encode(_Form(self._pruned, sorted(self._counts.items())))
 
-    def _read(self, data: bytes) -> Self:
+    def _parse_state(self, data: bytes) -> Self:
         form = msgspec.msgpack.decode(data, type=_Form)
         state = type(self)()
         state._pruned = form.pruned
@@ -87,7 +87,7 @@ class GCounter(Lattice):
             raise ValueError("the state has a count for a pruned replica")
         return state
 
-    def _forget(self, pruned: tuple[int, int]) -> None:
+    def _drop_pruned_replicas(self, pruned: tuple[int, int]) -> None:
         """Stores a new (incarnation, pruned total) pair, and drops the counts of replicas below that incarnation."""
         self._pruned = pruned
         for replica in [replica for replica in self._counts if replica.incarnation < pruned[0]]:

@@ -51,7 +51,7 @@ class GSet(Lattice):
         """Returns the state as bytes."""
         return msgspec.msgpack.encode(_Form(sorted(self._elements, key=encode_value)))
 
-    def _read(self, data: bytes) -> Self:
+    def _parse_state(self, data: bytes) -> Self:
         state = type(self)()
         for element in msgspec.msgpack.decode(data, type=_Form).elements:
             state._elements[read_value(element)] = None

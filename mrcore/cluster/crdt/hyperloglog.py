@@ -111,7 +111,7 @@ class HyperLogLog(Lattice):
         sparse = [] if is_dense else sorted(self._ranks.items())
         return msgspec.msgpack.encode(_Form(self._precision, self.registers if is_dense else b"", sparse))
 
-    def _read(self, data: bytes) -> Self:
+    def _parse_state(self, data: bytes) -> Self:
         form = msgspec.msgpack.decode(data, type=_Form)
         if form.precision != self._precision:
             raise ValueError(f"the sketch's precision is {form.precision}, not {self._precision}")

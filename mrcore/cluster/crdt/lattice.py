@@ -105,7 +105,7 @@ class Lattice(ABC):
             ProtocolError: the bytes are not the canonical encoding of a state of this kind.
         """
         try:
-            state = self._read(data)
+            state = self._parse_state(data)
             if state.encode() != data:  # rejects duplicates, a wrong order, zeros and any other alternative encoding
                 raise ValueError("the encoding is not canonical")
         except (ValueError, RecursionError) as error:
@@ -115,7 +115,7 @@ class Lattice(ABC):
         return state
 
     @abstractmethod
-    def _read(self, data: bytes) -> Self:
+    def _parse_state(self, data: bytes) -> Self:
         """Parses a state without checking that its encoding is canonical. Raises ValueError if it is invalid."""
 
 

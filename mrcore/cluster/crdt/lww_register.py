@@ -80,7 +80,7 @@ class LWWRegister(Lattice):
         """Returns the state as bytes."""
         return msgspec.msgpack.encode(self._write)
 
-    def _read(self, data: bytes) -> Self:
+    def _parse_state(self, data: bytes) -> Self:
         state = type(self)()
         write = msgspec.msgpack.decode(data, type=_Write | None)
         if write:

@@ -61,7 +61,7 @@ class ORMap(Causal, Generic[C]):
         delta = self._empty()
         delta.context.join(value_delta.context)
         for dot, path in value_delta._live.items():
-            delta._put(dot, (key, *path))
+            delta._add_entry(dot, (key, *path))
         for dot in delta.context.among(self._live):
             del self._live[dot]
         self._live.update(delta._live)
@@ -88,15 +88,15 @@ class ORMap(Causal, Generic[C]):
     def _empty(self, context: DotContext | None = None) -> Self:
         return type(self)(self._kind, context)
 
-    def _put(self, dot: Dot, path: Path) -> None:
-        super()._put(dot, path)
+    def _add_entry(self, dot: Dot, path: Path) -> None:
+        super()._add_entry(dot, path)
         if path[0] not in self._values:
             self._values[path[0]] = self._kind._empty(self.context)
-        self._values[path[0]]._put(dot, path[1:])
+        self._values[path[0]]._add_entry(dot, path[1:])
 
-    def _take(self, dot: Dot) -> None:
+    def _remove_entry(self, dot: Dot) -> None:
         key = self._live[dot][0]
-        super()._take(dot)
-        self._values[key]._take(dot)
+        super()._remove_entry(dot)
+        self._values[key]._remove_entry(dot)
         if not self._values[key]._live:
             del self._values[key]

@@ -49,13 +49,13 @@ class ORSet(Causal):
     def __len__(self) -> int:
         return len(self._dots)
 
-    def _put(self, dot: Dot, path: Path) -> None:
-        super()._put(dot, path)
+    def _add_entry(self, dot: Dot, path: Path) -> None:
+        super()._add_entry(dot, path)
         self._dots.setdefault(path[0], {})[dot] = None
 
-    def _take(self, dot: Dot) -> None:
+    def _remove_entry(self, dot: Dot) -> None:
         element = self._live[dot][0]
-        super()._take(dot)
+        super()._remove_entry(dot)
         del self._dots[element][dot]
         if not self._dots[element]:
             del self._dots[element]

@@ -54,9 +54,9 @@ class PNCounter(Lattice):
         """Returns the state as bytes."""
         return msgspec.msgpack.encode(_Form(self._ups.encode(), self._downs.encode()))
 
-    def _read(self, data: bytes) -> Self:
+    def _parse_state(self, data: bytes) -> Self:
         form = msgspec.msgpack.decode(data, type=_Form)
         state = type(self)()
-        state._ups = self._ups._read(form.ups)
-        state._downs = self._downs._read(form.downs)
+        state._ups = self._ups._parse_state(form.ups)
+        state._downs = self._downs._parse_state(form.downs)
         return state

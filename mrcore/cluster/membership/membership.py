@@ -137,9 +137,9 @@ class Membership:
         self._seeds = [seed for seed in seeds if seed != address]
         self._table = Table(name, config)
         self.members: Mapping[str, Member] = self._table.members
-        self._spoken_for: set[str] = {name}  # the members on whose behalf this member refutes suspicions
+        self._vouched_for: set[str] = {name}  # the members on whose behalf this member refutes suspicions
         self._news = News()
-        self._is_fresh = False
+        self._is_burst_pending = False
         self._actions: list[Action] = []
         self._probe: _Probe | None = None
         self._pings = 0
@@ -150,14 +150,14 @@ class Membership:
         self._passes_left = PASSES
         self._has_changed = False
         self._has_left = False
-        self._is_heard = False  # whether any message has arrived since the last ping attempt
+        self._has_received_message = False  # whether any message has arrived since the last ping attempt
         self._ping_ns = now_ns + rng.randrange(config.period_ns)  # jitter, in case all members started together
         self._pull_ns = now_ns
         self._burst_ns = now_ns - config.burst_ns
         self._put(me)
         for member in known:
             self._passes_left = 0
-            self._learn(member)
+            self._merge_record(member)
             if member.name != name:
                 self._news.drop(member.name)
         self._actions.clear()
@@ -175,17 +175,17 @@ class Membership:
         if self._has_left or (message.target is not None and message.target.name != self.name):
             return []  # for a member that had this address before
         self._now_ns = now_ns
-        self._is_heard = True
-        self._learn(message.sender, OWN_JUMP_MAX)
+        self._has_received_message = True
+        self._merge_record(message.sender, OWN_JUMP_MAX)
         if message.target is not None:
-            self._learn(message.target)
+            self._merge_record(message.target)
         for member in message.members:
             # Skip unknown dead members in a page. Otherwise forgotten records would be gossiped again forever.
             if message.kind is not Kind.PAGE or member.status < MemberStatus.DEAD or member.name in self.members:
-                self._learn(member)
+                self._merge_record(member)
         if message.sender.name != self.name and message.sender.address:
             self._reply(message)
-        return self._answer()
+        return self._finish_event()
 
     def pass_time(self, now_ns: int) -> list[Action]:
         """Handles the timeouts that have expired by ``now_ns`` and returns the actions to perform."""
@@ -194,29 +194,29 @@ class Membership:
         self._now_ns = now_ns
         probe = self._probe
         if probe is not None and now_ns >= probe.due_ns:
-            self._try_again(probe)
+            self._retry_probe(probe)
         if self._probe is None and now_ns >= self._ping_ns:
             self._ping_next()
         for name in [name for name, due_ns in self._table.suspects.items() if now_ns >= due_ns]:
-            self._decide(name)
+            self._on_suspicion_timeout(name)
         if now_ns >= self._pull_ns:
             for name in self._table.forget(now_ns):
                 self._news.drop(name)
             self._pull_next()
-        return self._answer()
+        return self._finish_event()
 
     def greet(self, address: str, now_ns: int) -> list[Action]:
         """Announces this member to the node at an address, as a seed does when it knows of a joining node."""
         self._now_ns = now_ns
         self._send_to(address, Kind.NEWS, None, 0, "")
-        return self._answer()
+        return self._finish_event()
 
     def move(self, address: str, now_ns: int) -> list[Action]:
         """Announces a new address for this member."""
         self._now_ns = now_ns
         me = self.members[self.name]
         self._put(Member(self.name, me.incarnation + 1, MemberStatus.ALIVE, address))
-        return self._answer()
+        return self._finish_event()
 
     def vouch(self, name: str, now_ns: int) -> list[Action]:
         """Announces that a member without a reachable address is alive. Other members accept this and do not ping it.
@@ -226,31 +226,31 @@ class Membership:
         """
         self._now_ns = now_ns
         current = self.members.get(name)
-        self._spoken_for.add(name)
+        self._vouched_for.add(name)
         self._put(Member(name, current.incarnation + 1 if current else 0, MemberStatus.ALIVE, ""))
-        return self._answer()
+        return self._finish_event()
 
     def renounce(self, name: str, now_ns: int) -> list[Action]:
         """Announces that a member for which this member vouched is gone."""
         self._now_ns = now_ns
-        if name != self.name and name in self._spoken_for:
-            self._spoken_for.remove(name)
-            self._learn(self.members[name].but(MemberStatus.DEAD))
-        return self._answer()
+        if name != self.name and name in self._vouched_for:
+            self._vouched_for.remove(name)
+            self._merge_record(self.members[name].but(MemberStatus.DEAD))
+        return self._finish_event()
 
     def leave(self, now_ns: int) -> list[Action]:
         """Announces that this member is leaving, so that others need not detect it. The member is then inactive."""
         self._now_ns = now_ns
         self._put(self.members[self.name].but(MemberStatus.DEAD))
         self._burst_ns = self._now_ns
-        actions = self._answer()
+        actions = self._finish_event()
         self._has_left = True
         self.due_ns = NEVER_NS
         return actions
 
     # The table
 
-    def _learn(self, record: Member, jump_max: int = JUMP_MAX) -> None:
+    def _merge_record(self, record: Member, jump_max: int = JUMP_MAX) -> None:
         """Stores a received record if it overrides the current one and its incarnation is plausible.
 
         A record about this member, or a suspicion or death of a member that it vouches for, is refuted instead.
@@ -264,7 +264,7 @@ class Membership:
         jump = record.incarnation - current.incarnation
         if record <= current or jump > (OBJECTION_MAX if is_mine else jump_max):
             return
-        if is_mine or (record.name in self._spoken_for and record.status is not MemberStatus.ALIVE):
+        if is_mine or (record.name in self._vouched_for and record.status is not MemberStatus.ALIVE):
             # The record is wrong or from an earlier run, and only a new incarnation overrides it.
             record = Member(current.name, record.incarnation + 1, MemberStatus.ALIVE, current.address)
         self._put(record)
@@ -273,7 +273,7 @@ class Membership:
         """Stores a record, queues it for gossip, and reports it to the caller."""
         self._table.put(record, self._now_ns)
         self._news.add(record.name)
-        self._is_fresh = True
+        self._is_burst_pending = True
         self._has_changed = True
         self._actions.append(ReportMember(record))
 
@@ -294,33 +294,33 @@ class Membership:
             self._probe = _Probe(member.name, self._number, due_ns, self._config.deaf_tries)
             self._send(Kind.PING, member, self._number)
 
-    def _try_again(self, probe: _Probe) -> None:
+    def _retry_probe(self, probe: _Probe) -> None:
         """Retries an unanswered ping, directly and through relays, or suspects the member if no attempts are left."""
         config = self._config
         member = self.members.get(probe.name)
         # If no message arrived at all, this member is cut off or the network is down, so the attempt does not count.
         # The first attempt involved no relay, so it always counts.
-        probe.failed += self._is_heard or not probe.failed
+        probe.failed += self._has_received_message or not probe.failed
         probe.left -= 1
         if member is None or member.status is not MemberStatus.ALIVE or not member.address:  # changed by gossip
             self._probe = None
         elif probe.failed < len(config.relays) and probe.left:
-            self._is_heard = False
+            self._has_received_message = False
             self._send(Kind.PING, member, probe.number)
             for relay in self._table.any(self._rng, config.relays[probe.failed], probe.name):
                 self._send(Kind.ASK, relay, probe.number, probe.name)
             probe.due_ns = self._now_ns + config.answer_ns
         else:
             self._probe = None
-            self._learn(member.but(MemberStatus.SUSPECT))
+            self._merge_record(member.but(MemberStatus.SUSPECT))
             self._table.suspects[probe.name] = self._now_ns + config.suspicion_ns
             self._send(Kind.NEWS, self.members[probe.name])  # so that the suspect can refute quickly
 
-    def _decide(self, name: str) -> None:
+    def _on_suspicion_timeout(self, name: str) -> None:
         """Gives a suspect a last chance to refute, or declares it dead if it has already had that chance."""
         suspect = self.members[name]
         if name in self._table.asked:
-            self._learn(suspect.but(MemberStatus.DEAD))
+            self._merge_record(suspect.but(MemberStatus.DEAD))
             return
         self._table.asked.add(name)
         self._table.suspects[name] = self._now_ns + self._config.answer_ns
@@ -342,9 +342,9 @@ class Membership:
             self._send(Kind.ACK, sender, number, subject)
         elif kind is Kind.ASK:
             self._send(Kind.NEWS, sender)  # shows the sender that its own network works
-            self._send_on(Kind.PING, subject, number, sender.name)
+            self._relay(Kind.PING, subject, number, sender.name)
         elif kind is Kind.ACK and subject:
-            self._send_on(Kind.ACK, subject, number)
+            self._relay(Kind.ACK, subject, number)
         elif kind is Kind.ACK:
             if self._probe is not None and number == self._probe.number:
                 self._probe = None
@@ -361,7 +361,7 @@ class Membership:
                 self._passes_left = PASSES if self._has_changed else self._passes_left - 1
                 self._has_changed = False
 
-    def _send_on(self, kind: Kind, name: str, number: int, subject: str = "") -> None:
+    def _relay(self, kind: Kind, name: str, number: int, subject: str = "") -> None:
         """Relays a message, but only to a known member, so that a peer cannot direct traffic to arbitrary addresses."""
         member = self.members.get(name)
         if member is not None and member.address and name != self.name:
@@ -411,19 +411,19 @@ class Membership:
         message = Message(kind, self.members[self.name], member, number, subject, records)
         self._actions.append(SendMessage(address, encode(message)))
 
-    def _answer(self) -> list[Action]:
+    def _finish_event(self) -> list[Action]:
         """Gossips new updates if the rate limit allows, recomputes ``due_ns``, and returns the queued actions."""
         config = self._config
         now_ns = self._now_ns
-        if self._is_fresh and now_ns >= self._burst_ns:
-            self._is_fresh = False
+        if self._is_burst_pending and now_ns >= self._burst_ns:
+            self._is_burst_pending = False
             self._burst_ns = max(self._burst_ns, now_ns - config.burst_ns) + config.burst_ns  # two in a row are allowed
             # Always include the neighbour, which reaches nearly all members that the random choice misses.
             if neighbour := self._table.neighbour():
                 for member in (neighbour, *self._table.any(self._rng, config.burst - 1, neighbour.name)):
                     self._send(Kind.NEWS, member)
         due_ns = min(self._ping_ns if self._probe is None else self._probe.due_ns, self._pull_ns)
-        if self._is_fresh:
+        if self._is_burst_pending:
             due_ns = min(due_ns, self._burst_ns)
         self.due_ns = min(due_ns, *self._table.suspects.values()) if self._table.suspects else due_ns
         actions = self._actions

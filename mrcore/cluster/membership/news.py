@@ -12,18 +12,18 @@ if TYPE_CHECKING:
 class News:
     """The names of members whose records changed, each with the number of times that the change was sent."""
 
-    __slots__ = ("_told",)
+    __slots__ = ("_send_counts",)
 
     def __init__(self) -> None:
-        self._told: dict[str, int] = {}
+        self._send_counts: dict[str, int] = {}
 
     def add(self, name: str) -> None:
         """Queues a member's changed record for gossip, replacing any earlier update of that member."""
-        self._told[name] = 0
+        self._send_counts[name] = 0
 
     def drop(self, name: str) -> None:
         """Removes a member's update from the queue."""
-        self._told.pop(name, None)
+        self._send_counts.pop(name, None)
 
     def take(self, members: Mapping[str, Member], room_bytes: int, times: int) -> tuple[Member, ...]:
         """Returns the records to piggyback on one message, and counts them as sent.
@@ -35,7 +35,7 @@ class News:
             room_bytes: the space available for the records.
             times: the number of times that an update is sent before it leaves the queue.
         """
-        send_counts = self._told
+        send_counts = self._send_counts
         if not send_counts:
             return ()
         records = []

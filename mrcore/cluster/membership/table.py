@@ -51,7 +51,7 @@ class Table:
         elif status is MemberStatus.DEAD:
             self.dead[name] = now_ns + self._config.forget_ns
         if name != self._me:
-            self._place(name, is_there=status is not MemberStatus.DEAD and record.address != "")
+            self._update_ring(name, is_there=status is not MemberStatus.DEAD and record.address != "")
 
     def forget(self, now_ns: int) -> list[str]:
         """Removes long-dead members, which bounds the table's size, and returns their names."""
@@ -86,7 +86,7 @@ class Table:
         sample = rng.sample(self._ring, min(count + 1, len(self._ring))) if count else []
         return [self.members[name] for _, name in sample if name != but][:count]
 
-    def _place(self, name: str, is_there: bool) -> None:
+    def _update_ring(self, name: str, is_there: bool) -> None:
         """Adds a member to the ring of members to ping if ``is_there``, and removes it otherwise."""
         position = _position(name)
         index = bisect_right(self._ring, position)

@@ -65,7 +65,7 @@ def decide(changes: Sequence[ViewChange], config: PbftConfig) -> Decision | None
     ]
     digests = []
     for sequence in range(start + 1, max(prepared_sequences, default=start) + 1):
-        digest = _choose(sequence, votes, config)
+        digest = _choose_digest(sequence, votes, config)
         if digest is None:
             return None
         digests.append(digest)
@@ -82,7 +82,7 @@ def _choose_checkpoint(changes: Sequence[ViewChange], config: PbftConfig) -> tup
     return None
 
 
-def _choose(sequence: int, votes: Sequence[_Votes], config: PbftConfig) -> bytes | None:
+def _choose_digest(sequence: int, votes: Sequence[_Votes], config: PbftConfig) -> bytes | None:
     """Returns the digest of the batch that a new view assigns to a sequence number.
 
     It is NULL if a quorum prepared nothing there, and None if more view changes are needed.
@@ -91,7 +91,7 @@ def _choose(sequence: int, votes: Sequence[_Votes], config: PbftConfig) -> bytes
     candidates = {vote.prepared[sequence] for vote in votes if sequence in vote.prepared}
     for digest, view in sorted(candidates, key=lambda candidate: (-candidate[1], candidate[0])):
         # A1: a quorum has prepared no conflicting batch. A2: an honest replica pre-prepared this batch, so holds it.
-        compatible_count = sum(_fits(vote.prepared.get(sequence), digest, view) for vote in covering_votes)
+        compatible_count = sum(_is_compatible(vote.prepared.get(sequence), digest, view) for vote in covering_votes)
         voter_count = sum(vote.pre_prepared.get((sequence, digest), -1) >= view for vote in votes)
         if compatible_count >= config.quorum and voter_count > config.faulty:
             return digest
@@ -100,6 +100,6 @@ def _choose(sequence: int, votes: Sequence[_Votes], config: PbftConfig) -> bytes
     return None
 
 
-def _fits(prepared: tuple[bytes, int] | None, digest: bytes, view: int) -> bool:
+def _is_compatible(prepared: tuple[bytes, int] | None, digest: bytes, view: int) -> bool:
     """Returns whether a replica has prepared nothing that conflicts with ``digest`` in ``view`` (condition A1)."""
     return prepared is None or prepared[1] < view or prepared == (digest, view)

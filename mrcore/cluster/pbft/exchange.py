@@ -30,9 +30,9 @@ class Exchange:
         self._replica = replica
         self.due_ns = replica.now_ns
         self._pause_ns = replica.config.status_ns
-        self._mark: tuple[int, ...] = ()
+        self._last_progress: tuple[int, ...] = ()
         # By replica: its last executed sequence number, and when that was received.
-        self._heard: dict[int, tuple[int, int]] = {}
+        self._peer_progress: dict[int, tuple[int, int]] = {}
         # The digests being fetched, each with the sequence number that needs it, or 0 for a state transfer.
         self._wanted: dict[bytes, int] = {}
         self._transfer: Transfer | None = None
@@ -47,8 +47,8 @@ class Exchange:
         views = replica.views
         last = replica.execution.last
         progress = last, views.view, views.is_active
-        has_progressed = progress != self._mark
-        self._mark = progress
+        has_progressed = progress != self._last_progress
+        self._last_progress = progress
         resets_backoff = has_progressed or self._transfer is not None
         self._pause_ns = config.status_ns if resets_backoff else min(2 * self._pause_ns, config.status_ns_max)
         self.due_ns = replica.now_ns + self._pause_ns
@@ -58,7 +58,7 @@ class Exchange:
             replica.outbox.tell_all(views.proofs())
         self._wanted = {}
         if not has_progressed:
-            self._choose_state()
+            self._start_state_transfer()
         self._ask_for_pieces()
         replica.advance_all()
 
@@ -97,7 +97,7 @@ class Exchange:
             self._transfer.take(message.digest, message.body)
             self._ask_for_pieces()
 
-    def _choose_state(self) -> None:
+    def _start_state_transfer(self) -> None:
         """Starts fetching the latest certified checkpoint, if one is ahead of this stalled replica."""
         if self._transfer is not None and self._transfer.is_moving():
             return  # a later checkpoint may exist, but always restarting would never finish a transfer
@@ -142,10 +142,10 @@ class Exchange:
         """Records another replica's STATUS, and resends the messages it lacks if it is stalled or in an old view."""
         replica = self._replica
         status = read_body(message.body, Status)
-        previous_sequence, received_ns = self._heard.get(message.sender, (-1, 0))
+        previous_sequence, received_ns = self._peer_progress.get(message.sender, (-1, 0))
         if status is None or (previous_sequence >= 0 and replica.now_ns - received_ns < replica.config.status_ns // 2):
             return
-        self._heard[message.sender] = message.sequence, replica.now_ns
+        self._peer_progress[message.sender] = message.sequence, replica.now_ns
         replica.execution.states.hear_progress(message.sender, message.sequence)
         views = replica.views
         to_resend = []

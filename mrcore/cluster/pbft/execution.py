@@ -57,7 +57,7 @@ class Execution:
         if self._running:
             self._replica.outbox.actions.append(Execute(self.last, self.time_ns, self._running))
         else:
-            self._end()
+            self._finish_batch()
 
     def finish(self, results: Sequence[bytes]) -> None:
         """Records the results of the current batch and replies to its clients."""
@@ -66,7 +66,7 @@ class Execution:
         self.requests.finish(running, results, self.time_ns)
         for request in running:
             self.reply(request.client)
-        self._end()
+        self._finish_batch()
 
     def reply(self, client: str) -> None:
         """Sends a client the result of its last request."""
@@ -75,7 +75,7 @@ class Execution:
         message = replica.outbox.make(Kind.REPLY, replica.views.view, sequence, Reply(client, result))
         replica.outbox.actions.append(Send(client, message))
 
-    def _end(self) -> None:
+    def _finish_batch(self) -> None:
         """Requests a checkpoint if one is due, and otherwise lets the next batch run."""
         if self.last % self._replica.config.interval == 0:
             self._replica.outbox.actions.append(TakeCheckpoint(self.last))

@@ -139,8 +139,8 @@ class Reply(msgspec.Struct, frozen=True, array_like=True):
 
 
 encode = msgspec.msgpack.Encoder().encode
-_message = msgspec.msgpack.Decoder(Message).decode
-_request = msgspec.msgpack.Decoder(Request).decode
+_decode_message = msgspec.msgpack.Decoder(Message).decode
+_decode_request = msgspec.msgpack.Decoder(Request).decode
 _ERRORS = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
 _Body = TypeVar("_Body")
 
@@ -152,7 +152,7 @@ def decode(payload: bytes) -> Message:
         ProtocolError: the payload is not a valid message.
     """
     try:
-        return _message(payload)
+        return _decode_message(payload)
     except _ERRORS as error:
         raise ProtocolError(f"invalid replica message: {error}") from None
 
@@ -160,7 +160,7 @@ def decode(payload: bytes) -> Message:
 def decode_request(payload: bytes) -> Request:
     """Decodes a client's request without verifying its signature. Raises ProtocolError if it is invalid."""
     try:
-        return _request(payload)
+        return _decode_request(payload)
     except _ERRORS as error:
         raise ProtocolError(f"invalid request: {error}") from None
 

@@ -98,7 +98,7 @@ class PbftReplica:
         self.views = Views(self)
         self.exchange = Exchange(self)
         self._body_bytes_max = config.batch_bytes + DATA_BYTES_MAX + HEAD_BYTES * config.batch_max
-        self._next = 1  # the sequence number of the next batch, while this replica is the primary
+        self._next_sequence = 1  # the sequence number of the next batch, while this replica is the primary
         self._proposed_ns = 0  # the timestamp of the last proposed batch
         self._load(kept)
         self.due_ns = now_ns
@@ -112,7 +112,7 @@ class PbftReplica:
         if slot is not None and slot.has_enough(message):
             return []  # a redundant vote: skip the signature check, which dominates the cost
         if message.sender != self.me and is_sound(message, self.config.size, self.verify):
-            self._hear(message)
+            self._dispatch(message)
         return self._take_actions()
 
     def request(self, request: Request, now_ns: int) -> list[Action]:
@@ -157,11 +157,11 @@ class PbftReplica:
 
     # ---- messages ------------------------------------------------------------------------------------
 
-    def _hear(self, message: Message) -> None:
+    def _dispatch(self, message: Message) -> None:
         """Passes an authenticated message to the handler for its kind."""
         match message.kind:
             case Kind.PRE_PREPARE | Kind.PREPARE | Kind.COMMIT:
-                self._count(message)
+                self._record_in_slot(message)
             case Kind.CHECKPOINT:
                 self.execution.states.vote(message)
                 self._move_window()
@@ -182,7 +182,7 @@ class PbftReplica:
                 if request is not None and has_capacity and self._admits(request) and is_signed(request, self.verify):
                     requests.add(request)
 
-    def _count(self, message: Message) -> None:
+    def _record_in_slot(self, message: Message) -> None:
         """Records a PRE_PREPARE, PREPARE or COMMIT in its slot, and casts any vote that it enables."""
         slot = self.slots.make(message.sequence)
         if slot is None:
@@ -201,7 +201,7 @@ class PbftReplica:
             is_new = slot.prepared is None or slot.prepared[0] < view
             if digest is not None and is_new and slot.is_prepared(view, digest, self.config):
                 slot.prepared = view, digest
-                self._keep(slot)
+                self._persist_slot(slot)
                 self.outbox.vote(self.outbox.make(Kind.COMMIT, view, slot.sequence, digest))
 
     def advance_all(self) -> None:
@@ -221,7 +221,7 @@ class PbftReplica:
                 return None
         elif proposal is None or proposal.view != view or slot.refused == view:
             return None
-        elif not self._is_fit(slot, proposal.body):
+        elif not self._is_valid_proposal(slot, proposal.body):
             slot.refused = view
             return None
         else:
@@ -234,11 +234,11 @@ class PbftReplica:
     def _vote(self, slot: Slot, digest: bytes) -> None:
         """Persists this replica's acceptance of a batch and, on a backup, broadcasts the PREPARE."""
         evicted = slot.vote(self.views.view, digest)
-        self._keep(slot, digest, evicted)
+        self._persist_slot(slot, digest, evicted)
         if self.me != self.views.primary:  # the primary's PRE_PREPARE counts as its vote
             self.outbox.vote(self.outbox.make(Kind.PREPARE, self.views.view, slot.sequence, digest))
 
-    def _is_fit(self, slot: Slot, body: bytes) -> bool:
+    def _is_valid_proposal(self, slot: Slot, body: bytes) -> bool:
         """Returns whether a proposed batch has only admitted requests signed by clients, and a plausible timestamp."""
         batch = read_body(body, Batch)
         if batch is None or len(batch.requests) > self.config.batch_max or not all(map(self._admits, batch.requests)):
@@ -264,7 +264,7 @@ class PbftReplica:
 
     def begin_view(self) -> None:
         """Resets the proposal state for a new view, and votes for the batches carried over into it."""
-        self._next = max(self.views.decision.last, self.execution.last) + 1
+        self._next_sequence = max(self.views.decision.last, self.execution.last) + 1
         self._proposed_ns = 0  # the clock may have been ahead when this replica was last the primary
         self.execution.requests.begin_view()
         for sequence in range(self.views.decision.start + 1, self.views.decision.last + 1):
@@ -274,18 +274,18 @@ class PbftReplica:
     def _propose(self) -> None:
         """On the primary, proposes batches of pending requests, up to the limit of batches in flight."""
         last = min(self.slots.high, self.execution.last + self.config.batches_max)
-        while self.views.is_active and self.me == self.views.primary and self._next <= last:
+        while self.views.is_active and self.me == self.views.primary and self._next_sequence <= last:
             requests = self.execution.requests.take(self.config.batch_max, self.config.batch_bytes)
-            slot = self.slots.make(self._next)
+            slot = self.slots.make(self._next_sequence)
             if not requests or slot is None:
                 return
             self._proposed_ns = max(self._time(), self._proposed_ns, self.execution.time_ns)
             batch = Batch(self._proposed_ns, requests)
-            message = self.outbox.make(Kind.PRE_PREPARE, self.views.view, self._next, batch)
+            message = self.outbox.make(Kind.PRE_PREPARE, self.views.view, self._next_sequence, batch)
             slot.batches[message.digest] = message.body
             self._vote(slot, message.digest)
             self.outbox.vote(message)
-            self._next += 1
+            self._next_sequence += 1
 
     # ---- checkpoints ---------------------------------------------------------------------------------
 
@@ -295,13 +295,13 @@ class PbftReplica:
         certified = states.certified(self.slots.low, self.config.quorum)
         stable = [sequence for sequence, root in states.names(self.slots.low + 1) if (sequence, root) in certified]
         if stable:
-            self._begin_log(stable[-1])
+            self._truncate_log(stable[-1])
 
-    def _begin_log(self, low: int) -> None:
+    def _truncate_log(self, low: int) -> None:
         """Makes ``low`` the stable checkpoint, and deletes the slots, batches and checkpoints that it replaces."""
         removed_slots = self.slots.move(low)
         names = [f"slot/{slot.sequence}" for slot in removed_slots]
-        names += [_name(slot, digest) for slot in removed_slots for digest in slot.batches]
+        names += [_batch_key(slot, digest) for slot in removed_slots for digest in slot.batches]
         names += [f"state/{sequence}" for sequence in self.execution.states.drop(low)]
         self.outbox.write({"low": encode(low)}, names)
         self.advance_all()
@@ -313,17 +313,17 @@ class PbftReplica:
             # Other replicas may need this vote for a quorum, as only f + 1 may have taken the checkpoint themselves.
             root = self.execution.states.held[sequence].root
             self.outbox.vote(self.outbox.make(Kind.CHECKPOINT, 0, sequence, root))
-            self._begin_log(sequence)
-            self._next = max(self._next, sequence + 1)
+            self._truncate_log(sequence)
+            self._next_sequence = max(self._next_sequence, sequence + 1)
 
     # ---- persistence --------------------------------------------------------------------------------
 
-    def _keep(self, slot: Slot, digest: bytes = NULL, evicted: Sequence[bytes] = ()) -> None:
+    def _persist_slot(self, slot: Slot, digest: bytes = NULL, evicted: Sequence[bytes] = ()) -> None:
         """Queues a write of a slot's votes and of the batch with ``digest``, deleting the evicted batches."""
         values = {f"slot/{slot.sequence}": encode(slot.record)}
         if digest != NULL:
-            values[_name(slot, digest)] = slot.batches[digest]
-        self.outbox.write(values, [_name(slot, old_digest) for old_digest in evicted])
+            values[_batch_key(slot, digest)] = slot.batches[digest]
+        self.outbox.write(values, [_batch_key(slot, old_digest) for old_digest in evicted])
 
     def _load(self, kept: Mapping[str, bytes]) -> None:
         """Restores the replica after a restart. The durable data is its own, so it is not verified."""
@@ -345,12 +345,12 @@ class PbftReplica:
             self.slots.put(slot)
             for digest in slot.pre_prepared:
                 if digest != NULL:
-                    slot.batches[digest] = kept[_name(slot, digest)]
-            self._say_again(slot)
+                    slot.batches[digest] = kept[_batch_key(slot, digest)]
+            self._resend_votes(slot)
         proposed = [slot.sequence for slot in self.slots.all() if slot.digest_in(self.views.view) is not None]
-        self._next = max(self.views.decision.last, self.execution.last, *proposed) + 1
+        self._next_sequence = max(self.views.decision.last, self.execution.last, *proposed) + 1
 
-    def _say_again(self, slot: Slot) -> None:
+    def _resend_votes(self, slot: Slot) -> None:
         """Broadcasts a slot's latest votes again after a restart, in case other replicas missed them."""
         signed_message = self.outbox.make
         view = self.views.view
@@ -369,7 +369,7 @@ class PbftReplica:
         while True:
             own_vote = self.outbox.take_own()
             if own_vote is not None:
-                self._hear(own_vote)
+                self._dispatch(own_vote)
                 continue
             self.execution.go_on()
             self._propose()
@@ -380,6 +380,6 @@ class PbftReplica:
         return self.outbox.take_actions()
 
 
-def _name(slot: Slot, digest: bytes) -> str:
+def _batch_key(slot: Slot, digest: bytes) -> str:
     """Returns the name under which a slot's batch is stored."""
     return f"batch/{slot.sequence}/{digest.hex()}"

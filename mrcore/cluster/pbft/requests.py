@@ -84,14 +84,14 @@ class Requests:
             self.replies[request.client] = request.sequence, result, time_ns
         while next(iter(self.replies.values()))[2] < time_ns - self._client_ns:
             del self.replies[next(iter(self.replies))]
-        self._forget()
+        self._drop_executed()
 
     def restore(self, clients: Iterable[tuple[str, int, bytes, int]]) -> None:
         """Replaces the clients' last replies with those from a checkpoint."""
         self.replies = {name: (sequence, result, time_ns) for name, sequence, result, time_ns in clients}
-        self._forget()
+        self._drop_executed()
 
-    def _forget(self) -> None:
+    def _drop_executed(self) -> None:
         """Removes the executed requests from the pending queue."""
         served_clients = [name for name, request in self.waiting.items() if request.sequence <= self.last(name)]
         for name in served_clients:

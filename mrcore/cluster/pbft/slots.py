@@ -90,7 +90,7 @@ class Slot:
             return
         votes[message.sender] = message
         # A quorum of COMMITs suffices even if this replica has not prepared the batch: f + 1 honest replicas have.
-        if message.kind is Kind.COMMIT and _matching(votes, message.view, message.digest) >= config.quorum:
+        if message.kind is Kind.COMMIT and _count_matching_votes(votes, message.view, message.digest) >= config.quorum:
             self.final = message.digest
 
     def has_enough(self, message: Message) -> bool:
@@ -102,10 +102,10 @@ class Slot:
     def is_prepared(self, view: int, digest: bytes, config: PbftConfig) -> bool:
         """Returns whether a quorum accepted a batch in a view: the primary, which proposed it, and 2f backups."""
         backups = {sender: vote for sender, vote in self.prepares.items() if sender != view % config.size}
-        return _matching(backups, view, digest) >= config.quorum - 1
+        return _count_matching_votes(backups, view, digest) >= config.quorum - 1
 
 
-def _matching(votes: dict[int, Message], view: int, digest: bytes) -> int:
+def _count_matching_votes(votes: dict[int, Message], view: int, digest: bytes) -> int:
     return sum(vote.view == view and vote.digest == digest for vote in votes.values())
 
 

@@ -21,7 +21,7 @@ PIECES_MAX = 1 << 16
 VOTES_MAX = 4  # CHECKPOINT messages kept per replica: as many checkpoints as it may hold at once
 FETCHES_MAX = 8  # the maximum number of pieces requested concurrently
 
-_NAMES: Any = Annotated[list[Digest], msgspec.Meta(max_length=PIECES_MAX)]
+_PIECE_DIGESTS: Any = Annotated[list[Digest], msgspec.Meta(max_length=PIECES_MAX)]
 
 
 class State(msgspec.Struct, frozen=True, array_like=True):
@@ -61,7 +61,7 @@ class States:
     def __init__(self, config: PbftConfig) -> None:
         self._config = config
         self.held: dict[int, Checkpoint] = {}
-        self._lent: dict[int, int] = {}  # by replica: the checkpoint that it is fetching
+        self._pinned_by_replica: dict[int, int] = {}  # by replica: the checkpoint that it is fetching
         self._votes: dict[int, dict[int, Message]] = {}  # by sender and sequence number
 
     def add(self, sequence: int, state: bytes) -> bytes:
@@ -97,7 +97,9 @@ class States:
 
     def drop(self, low: int) -> list[int]:
         """Drops the checkpoints before ``low`` that no replica is fetching, and returns their sequence numbers."""
-        dropped = [sequence for sequence in self.held if sequence < low and sequence not in self._lent.values()]
+        dropped = [
+            sequence for sequence in self.held if sequence < low and sequence not in self._pinned_by_replica.values()
+        ]
         for sequence in dropped:
             del self.held[sequence]
         return dropped
@@ -112,13 +114,13 @@ class States:
         """Returns a piece for replica ``to``. Requesting a checkpoint's root pins it until that replica catches up."""
         requested_sequences = [sequence for sequence, checkpoint in self.held.items() if checkpoint.root == digest]
         if requested_sequences:
-            self._lent[to] = requested_sequences[-1]
+            self._pinned_by_replica[to] = requested_sequences[-1]
         return self.piece(digest)
 
     def hear_progress(self, sender: int, sequence: int) -> None:
         """Unpins the checkpoint that a replica was fetching, once that replica has reached it."""
-        if self._lent.get(sender, sequence + 1) <= sequence:
-            del self._lent[sender]
+        if self._pinned_by_replica.get(sender, sequence + 1) <= sequence:
+            del self._pinned_by_replica[sender]
 
 
 class Transfer:
@@ -134,33 +136,35 @@ class Transfer:
         self.sequence = sequence
         self.root = root
         self._states = states
-        self._mark = 0
-        self._names: list[bytes] | None = None
+        self._last_received_count = 0
+        self._piece_digests: list[bytes] | None = None
         self._pieces: dict[bytes, bytes] = {}
 
     def wanted(self) -> list[bytes]:
         """Returns the digests to request next: first the list of pieces, then the missing pieces."""
-        if self._names is None:
+        if self._piece_digests is None:
             return [self.root]
-        return [digest for digest in dict.fromkeys(self._names) if digest not in self._pieces][:FETCHES_MAX]
+        return [digest for digest in dict.fromkeys(self._piece_digests) if digest not in self._pieces][:FETCHES_MAX]
 
     def is_moving(self) -> bool:
         """Returns whether any piece has arrived since the last call."""
-        previous_count = self._mark
-        self._mark = len(self._pieces) + (self._names is not None)
-        return self._mark > previous_count
+        previous_count = self._last_received_count
+        self._last_received_count = len(self._pieces) + (self._piece_digests is not None)
+        return self._last_received_count > previous_count
 
     def take(self, digest: bytes, body: bytes) -> None:
         """Stores a received piece, or the list of pieces. The caller has verified its digest."""
         if digest == self.root:
-            self._names = read_body(body, _NAMES)
-            local_pieces = {piece_digest: self._states.piece(piece_digest) for piece_digest in self._names or ()}
+            self._piece_digests = read_body(body, _PIECE_DIGESTS)
+            local_pieces = {
+                piece_digest: self._states.piece(piece_digest) for piece_digest in self._piece_digests or ()
+            }
             self._pieces = {piece_digest: piece for piece_digest, piece in local_pieces.items() if piece is not None}
-        elif self._names is not None and digest in self._names:
+        elif self._piece_digests is not None and digest in self._piece_digests:
             self._pieces[digest] = body
 
     def result(self) -> bytes | None:
         """Returns the assembled state, or None if pieces are still missing."""
-        if self._names is None or len(self._pieces) < len(set(self._names)):
+        if self._piece_digests is None or len(self._pieces) < len(set(self._piece_digests)):
             return None
-        return b"".join(self._pieces[digest] for digest in self._names)
+        return b"".join(self._pieces[digest] for digest in self._piece_digests)

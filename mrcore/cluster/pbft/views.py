@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from mrcore.cluster.pbft.replica import PbftReplica
 
 NEVER = 1 << 63
-_FIRST = Decision(0, NULL, ())
+_INITIAL_DECISION = Decision(0, NULL, ())
 
 
 class ViewRecord(msgspec.Struct, frozen=True, array_like=True):
@@ -56,10 +56,10 @@ class Views:
         self._replica = replica
         self.view = 0
         self.is_active = True
-        self.decision = _FIRST
+        self.decision = _INITIAL_DECISION
         self.due_ns = NEVER
         self._failures = 0  # the backoff exponent: +1 for each view left, -1 for each batch executed
-        self._first: Request | None = None  # the oldest pending request, for which the timer runs
+        self._timed_request: Request | None = None  # the oldest pending request, for which the timer runs
         self._new_view: Message | None = None
         self._changes: dict[int, tuple[Message, ViewChange]] = {}  # each replica's latest VIEW_CHANGE
 
@@ -98,8 +98,8 @@ class Views:
         If any progress restarted it, a faulty primary could starve one client forever.
         """
         oldest = self._replica.execution.requests.first if self.is_active else None
-        if self.is_active and oldest is not self._first:
-            self._first = oldest
+        if self.is_active and oldest is not self._timed_request:
+            self._timed_request = oldest
             self.due_ns = NEVER if oldest is None else self._deadline_ns()
 
     def note_progress(self) -> None:
@@ -127,7 +127,7 @@ class Views:
         outbox = self._replica.outbox
         self.view = view
         self.is_active = False
-        self._first = None
+        self._timed_request = None
         self.due_ns = NEVER
         self._failures += 1
         change = replica.slots.change(replica.execution.states.names(replica.slots.low))
@@ -156,11 +156,11 @@ class Views:
         vote_count = sum(vote.view >= self.view for vote, _ in self._changes.values())
         if vote_count >= config.quorum and self.due_ns == NEVER:
             self.due_ns = self._deadline_ns()
-        self._begin()
+        self._try_start_view()
 
     # ---- beginning -----------------------------------------------------------------------------------
 
-    def _begin(self) -> None:
+    def _try_start_view(self) -> None:
         """Broadcasts NEW_VIEW and enters the view, if this replica is its primary and has enough view changes."""
         replica = self._replica
         config = self._replica.config
@@ -215,7 +215,7 @@ class Views:
         self.view = message.view
         self.is_active = True
         self.decision = decision
-        self._first = None
+        self._timed_request = None
         self.due_ns = NEVER
         replica.outbox.write({"view": encode(ViewRecord(self.view, True, message))})
         replica.outbox.actions.append(ReportView(self.view, self.primary, True))

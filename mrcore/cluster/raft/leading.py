@@ -29,13 +29,23 @@ class _Peer:
         batches: the number of unacknowledged messages with entries.
         is_probed: whether the leader is still searching for where the logs diverge, one message at a time.
         sent_ns: when entries or a snapshot chunk were last sent.
-        told_ns: when any message was last sent, including heartbeats.
-        heard_ns: when the follower last replied.
+        last_message_ns: when any message was last sent, including heartbeats.
+        last_reply_ns: when the follower last replied.
         round: the latest heartbeat round that the follower has acknowledged.
         offset: the offset of the next snapshot chunk that the follower needs.
     """
 
-    __slots__ = ("batches", "heard_ns", "is_probed", "match", "next", "offset", "round", "sent_ns", "told_ns")
+    __slots__ = (
+        "batches",
+        "last_reply_ns",
+        "is_probed",
+        "match",
+        "next",
+        "offset",
+        "round",
+        "sent_ns",
+        "last_message_ns",
+    )
 
     def __init__(self, following: int, now_ns: int) -> None:
         self.match = 0
@@ -43,8 +53,8 @@ class _Peer:
         self.batches = 0
         self.is_probed = True
         self.sent_ns = now_ns
-        self.heard_ns = now_ns
-        self.told_ns = 0
+        self.last_reply_ns = now_ns
+        self.last_message_ns = 0
         self.round = 0
         self.offset = 0
 
@@ -58,7 +68,7 @@ class Leading:
         self._peers: dict[str, _Peer] = {}
         # The current heartbeat round, and the index of this leader's first entry.
         self._round = 0
-        self._first = node.log.last + 1
+        self._term_start_index = node.log.last + 1
         self._reads: list[tuple[int, int, int]] = []  # pending reads: ID, heartbeat round and read index
         self._beat_ns = node.now_ns
         self._check_ns = node.now_ns + config.election_ns
@@ -70,15 +80,15 @@ class Leading:
 
     def begin(self) -> None:
         """Appends the first entry of the term."""
-        self._meet()
-        self._put([Entry(self._node.term, Kind.BEGINNING, b"")])
+        self._update_peers()
+        self._append_and_replicate([Entry(self._node.term, Kind.BEGINNING, b"")])
 
     def end(self) -> None:
         """Fails all pending reads, because another node may now be the leader."""
         for number, _, _ in self._reads:
             self._node.actions.append(EndRead(number, 0))
 
-    def _meet(self) -> None:
+    def _update_peers(self) -> None:
         """Updates the set of followers to match the latest membership in the log."""
         node = self._node
         self._peers = {
@@ -92,7 +102,7 @@ class Leading:
     def propose(self, data: Sequence[bytes]) -> int:
         """Appends entries; returns the index of the first one."""
         index = self._node.log.last + 1
-        self._put([Entry(self._node.term, Kind.DATA, payload) for payload in data])
+        self._append_and_replicate([Entry(self._node.term, Kind.DATA, payload) for payload in data])
         return index
 
     def change(self, group: Group) -> int:
@@ -107,7 +117,7 @@ class Leading:
         """
         node = self._node
         old = self._node.log.group
-        if node.commit < max(self._first, node.log.group_index):
+        if node.commit < max(self._term_start_index, node.log.group_index):
             raise UsageError("a membership change is in progress, or the leader is new: try again soon")
         changed = set(group.voters) ^ set(old.voters)
         if len(changed) > 1 or not group.voters or set(group.voters) & set(group.learners):
@@ -121,17 +131,17 @@ class Leading:
                     f"{name} cannot become a voter, because its log is behind the leader's: keep it a learner until "
                     "it has caught up"
                 )
-        self._put([Entry(node.term, Kind.GROUP, encode_group(group))])
+        self._append_and_replicate([Entry(node.term, Kind.GROUP, encode_group(group))])
         return node.log.last
 
-    def _put(self, entries: Sequence[Entry]) -> None:
+    def _append_and_replicate(self, entries: Sequence[Entry]) -> None:
         """Appends entries to the leader's log and sends them to the followers."""
         node = self._node
         node.put(node.log.last + 1, entries)
         if entries[-1].kind is Kind.GROUP:
-            self._meet()
+            self._update_peers()
         for name, peer in self._peers.items():
-            self._go_on(name, peer)
+            self._replicate(name, peer)
         self.advance()
 
     def advance(self) -> None:
@@ -153,28 +163,28 @@ class Leading:
         node = self._node
         if node.now_ns >= self._check_ns:
             self._check_ns = node.now_ns + node.config.election_ns
-            if not self._is_quorum({name for name, peer in self._peers.items() if self._is_heard(peer)}):
+            if not self._is_quorum({name for name, peer in self._peers.items() if self._is_responsive(peer)}):
                 node.follow(node.term)
                 return
         if node.now_ns >= self._beat_ns:
-            self._beat(node.now_ns - node.config.heartbeat_ns)
+            self._send_heartbeats(node.now_ns - node.config.heartbeat_ns)
 
     def behind(self) -> dict[str, int]:
         """Returns the number of entries that each responsive node lacks, by name."""
         last = self._node.log.last
-        others = {name: last - peer.match for name, peer in self._peers.items() if self._is_heard(peer)}
+        others = {name: last - peer.match for name, peer in self._peers.items() if self._is_responsive(peer)}
         return {self._node.me: 0} | others
 
-    def _is_heard(self, peer: _Peer) -> bool:
+    def _is_responsive(self, peer: _Peer) -> bool:
         """Returns whether a follower has replied within the election timeout."""
-        return self._node.now_ns - peer.heard_ns < self._node.config.election_ns
+        return self._node.now_ns - peer.last_reply_ns < self._node.config.election_ns
 
     def _is_quorum(self, names: set[str]) -> bool:
         """Returns whether these nodes and the leader together form a quorum."""
         group = self._node.log.group
         return len((names | {self._node.me}) & set(group.voters)) >= group.quorum
 
-    def _beat(self, since_ns: int) -> None:
+    def _send_heartbeats(self, since_ns: int) -> None:
         """Starts a heartbeat round: retransmits lost entries, and contacts followers idle since ``since_ns``."""
         node = self._node
         self._round += 1
@@ -183,12 +193,12 @@ class Leading:
                 peer.next = peer.match + 1
                 peer.batches = 0
                 peer.is_probed = True
-            if not self._go_on(name, peer) and peer.told_ns <= since_ns:
+            if not self._replicate(name, peer) and peer.last_message_ns <= since_ns:
                 self._send(name, max(peer.next, node.log.snapshot.index + 1), [])
-        oldest_message_ns = min([peer.told_ns for peer in self._peers.values()], default=node.now_ns)
+        oldest_message_ns = min([peer.last_message_ns for peer in self._peers.values()], default=node.now_ns)
         self._beat_ns = oldest_message_ns + node.config.heartbeat_ns
 
-    def _go_on(self, name: str, peer: _Peer) -> bool:
+    def _replicate(self, name: str, peer: _Peer) -> bool:
         """Sends a follower missing entries or a snapshot chunk, if flow control allows. Returns whether it did."""
         node = self._node
         log = self._node.log
@@ -212,7 +222,7 @@ class Leading:
         previous_term = node.log.term_at(previous_index)
         assert previous_term is not None
         message = Append(node.term, previous_index, previous_term, tuple(entries), node.commit, self._round)
-        self._peers[name].told_ns = node.now_ns
+        self._peers[name].last_message_ns = node.now_ns
         node.send(name, message, at_once=True)
 
     def _send_chunk(self, name: str, peer: _Peer) -> None:
@@ -224,7 +234,7 @@ class Leading:
         checksum = zlib.crc32(snapshot.data) if is_last else 0
         peer.batches = 1
         peer.sent_ns = node.now_ns
-        peer.told_ns = node.now_ns
+        peer.last_message_ns = node.now_ns
         node.send(
             name,
             SendChunk(
@@ -246,7 +256,7 @@ class Leading:
         peer = self._peers.get(name)
         if peer is None:
             return
-        peer.heard_ns = self._node.now_ns
+        peer.last_reply_ns = self._node.now_ns
         peer.round = max(peer.round, message.round)
         snapshot_index = self._node.log.snapshot.index
         if isinstance(message, ChunkTaken):
@@ -265,14 +275,14 @@ class Leading:
             peer.is_probed = True
             peer.batches = 0
         self._end_reads()
-        self._go_on(name, peer)
+        self._replicate(name, peer)
 
     # ---- reading --------------------------------------------------------------------------------------
 
     def read(self, number: int) -> None:
         """Registers a linearizable read, and starts a heartbeat round to confirm that this node still leads."""
-        self._reads.append((number, self._round + 1, max(self._node.commit, self._first)))
-        self._beat(self._node.now_ns)
+        self._reads.append((number, self._round + 1, max(self._node.commit, self._term_start_index)))
+        self._send_heartbeats(self._node.now_ns)
         self._end_reads()
 
     def _end_reads(self) -> None:

@@ -48,7 +48,7 @@ class Durable(NamedTuple):
     entries: tuple[Entry, ...] = ()
 
 
-class _Wanted(NamedTuple):
+class _PendingWrite(NamedTuple):
     """A write that is not durable yet."""
 
     number: int
@@ -88,9 +88,9 @@ class RaftNode:
         self.commit = state.snapshot.index
         self._leading: Leading | None = None
         self._votes: set[str] = set()
-        self._is_trying = False
-        self._heard_ns = now_ns - config.election_ns  # when a leader's message last arrived
-        self._wanted: deque[_Wanted] = deque()
+        self._is_pre_voting = False
+        self._leader_contact_ns = now_ns - config.election_ns  # when a leader's message last arrived
+        self._pending_writes: deque[_PendingWrite] = deque()
         # Held messages, each with the number of the write that it awaits.
         self._waiting: deque[tuple[int, Send]] = deque()
         self._writes = 0
@@ -98,7 +98,7 @@ class RaftNode:
         self._chunks = bytearray()
         self._chunks_of = 0, 0  # the index and term of the snapshot being received
         self.actions: list[Action] = []
-        self._put_election_off()
+        self._reset_election_timer()
         self.due_ns = self._election_ns
 
     # ---- events ------ -------------------------------------------------------------------------------
@@ -111,10 +111,10 @@ class RaftNode:
                 self._answer_vote(sender, message)
             case Vote():
                 self._count_vote(sender, message)
-            case Append() if self._obeys(sender, message):
+            case Append() if self._accept_leader(sender, message):
                 self._append(sender, message)
-            case SendChunk() if self._obeys(sender, message):
-                self._take_chunk(sender, message)
+            case SendChunk() if self._accept_leader(sender, message):
+                self._receive_snapshot_chunk(sender, message)
             case Appended() | ChunkTaken():
                 if message.term > self.term:
                     self.follow(message.term)
@@ -128,11 +128,11 @@ class RaftNode:
         if self._leading is not None:
             self._leading.pass_time()
         elif now_ns >= self._election_ns:
-            self._put_election_off()
+            self._reset_election_timer()
             # A removed voter may campaign until its removal is committed, because it may be the only node that has that
             # entry (section 4.2.2).
             if self.me in (*self.log.group.voters, *self.log.group_at(self.commit).voters):
-                self._try_to_lead()
+                self._start_pre_vote()
         return self._take_actions()
 
     def suspect(self, name: str, now_ns: int) -> list[Action]:
@@ -143,21 +143,21 @@ class RaftNode:
         """
         self.now_ns = now_ns
         if name == self.leader and self.role is Role.FOLLOWER:
-            self._heard_ns = now_ns - self.config.election_ns
+            self._leader_contact_ns = now_ns - self.config.election_ns
             self._election_ns = now_ns + self._rng.randrange(1 + self.config.election_ns // 4)
         return self._take_actions()
 
     def written(self, number: int, now_ns: int) -> list[Action]:
         """Records that all writes up to ``number`` are durable, and releases the messages that waited for them."""
         self.now_ns = now_ns
-        while self._wanted and self._wanted[0].number <= number:
-            self.durable = self._wanted.popleft().last
-        self.durable = min([self.durable, *(write.start - 1 for write in self._wanted)])
+        while self._pending_writes and self._pending_writes[0].number <= number:
+            self.durable = self._pending_writes.popleft().last
+        self.durable = min([self.durable, *(write.start - 1 for write in self._pending_writes)])
         while self._waiting and self._waiting[0][0] <= number:
             self.actions.append(self._waiting.popleft()[1])
         if self._leading is not None:
             self._leading.advance()
-        elif self.role is Role.CANDIDATE and not self._is_trying and not self._wanted:
+        elif self.role is Role.CANDIDATE and not self._is_pre_voting and not self._pending_writes:
             self._add_vote(self.me)
         return self._take_actions()
 
@@ -212,16 +212,16 @@ class RaftNode:
 
     # ---- elections ------------------------------------------------------------------------------------
 
-    def _put_election_off(self) -> None:
+    def _reset_election_timer(self) -> None:
         self._election_ns = self.now_ns + self.config.election_ns + self._rng.randrange(self.config.election_ns)
 
-    def _try_to_lead(self) -> None:
+    def _start_pre_vote(self) -> None:
         """Starts a pre-vote: asks whether other nodes would vote for this one, without a new term (section 9.6).
 
         Otherwise a node that was cut off would come back with a higher term, and depose a good leader.
         """
         self._set_role(Role.FOLLOWER, "")
-        self._is_trying = True
+        self._is_pre_voting = True
         self._votes = set()
         self._ask_for_votes(self.term + 1)
         self._add_vote(self.me)
@@ -229,11 +229,11 @@ class RaftNode:
     def _ask_for_votes(self, term: int) -> None:
         for name in self.log.group.voters:
             if name != self.me:
-                self.send(name, AskVote(term, self.log.last, self.log.last_term, self._is_trying))
+                self.send(name, AskVote(term, self.log.last, self.log.last_term, self._is_pre_voting))
 
-    def _begin_term(self) -> None:
+    def _start_election(self) -> None:
         """Becomes a candidate in the next term and requests votes."""
-        self._is_trying = False
+        self._is_pre_voting = False
         self._votes = set()
         self.term = self.term + 1
         self._vote = self.me
@@ -243,7 +243,7 @@ class RaftNode:
 
     def _answer_vote(self, sender: str, message: AskVote) -> None:
         """Grants or refuses a vote or pre-vote. Only a candidate with an up-to-date log can get it."""
-        has_leader = self._leading is not None or self.now_ns - self._heard_ns < self.config.election_ns
+        has_leader = self._leading is not None or self.now_ns - self._leader_contact_ns < self.config.election_ns
         is_newer_term = message.term > self.term
         is_up_to_date = (message.last_term, message.last) >= (self.log.last_term, self.log.last)
         if message.is_try:
@@ -256,7 +256,7 @@ class RaftNode:
             self.follow(message.term)
         is_granted = message.term == self.term and is_up_to_date and self._vote in ("", sender)
         if is_granted:
-            self._put_election_off()
+            self._reset_election_timer()
             if not self._vote:
                 self._vote = sender
                 self.write()
@@ -264,7 +264,7 @@ class RaftNode:
 
     def _count_vote(self, sender: str, message: Vote) -> None:
         """Counts a vote granted in the current election, or becomes a follower on a refusal from a later term."""
-        is_granted_in_phase = message.is_granted and message.is_try == self._is_trying
+        is_granted_in_phase = message.is_granted and message.is_try == self._is_pre_voting
         if is_granted_in_phase and message.term == self.term + message.is_try and self.role is not Role.LEADER:
             self._add_vote(sender)
         elif message.term > self.term and not message.is_granted:
@@ -276,8 +276,8 @@ class RaftNode:
             self._votes.add(name)
         if len(self._votes) < self.log.group.quorum:
             return
-        if self._is_trying:
-            self._begin_term()
+        if self._is_pre_voting:
+            self._start_election()
         elif self.role is Role.CANDIDATE:
             self._leading = Leading(self)
             self._set_role(Role.LEADER, self.me)
@@ -292,8 +292,8 @@ class RaftNode:
         if self._leading is not None:
             self._leading.end()
             self._leading = None
-            self._put_election_off()
-        self._is_trying = False
+            self._reset_election_timer()
+        self._is_pre_voting = False
         self._set_role(Role.FOLLOWER, leader)
 
     def _set_role(self, role: Role, leader: str) -> None:
@@ -305,7 +305,7 @@ class RaftNode:
 
     # ---- following a leader ---------------------------------------------------------------------------
 
-    def _obeys(self, sender: str, message: Append | SendChunk) -> bool:
+    def _accept_leader(self, sender: str, message: Append | SendChunk) -> bool:
         """Follows the sender and returns True, or rejects it with the current term if its term is stale."""
         if message.term < self.term:
             # Omit the round: if the sender leads the current term by now, it would count this as confirming a read.
@@ -314,9 +314,9 @@ class RaftNode:
         assert self._leading is None or message.term > self.term, "two nodes claim to be the leader of the same term"
         if message.term > self.term or self.role is not Role.FOLLOWER or self.leader != sender:
             self.follow(message.term, sender)
-        self._is_trying = False
-        self._heard_ns = self.now_ns
-        self._put_election_off()
+        self._is_pre_voting = False
+        self._leader_contact_ns = self.now_ns
+        self._reset_election_timer()
         return True
 
     def _append(self, sender: str, message: Append) -> None:
@@ -346,7 +346,7 @@ class RaftNode:
         else:  # a slow disk must not make the leader believe that this node is gone
             self.send(sender, Appended(self.term, message.round, min(match, self.durable), True), at_once=True)
 
-    def _take_chunk(self, sender: str, message: SendChunk) -> None:
+    def _receive_snapshot_chunk(self, sender: str, message: SendChunk) -> None:
         """Buffers a snapshot chunk, and installs the snapshot once it is complete and its checksum matches."""
         if message.index <= self.commit:
             self.send(sender, Appended(self.term, message.round, message.index, True))
@@ -360,12 +360,12 @@ class RaftNode:
                 data = bytes(self._chunks)
                 self._chunks = bytearray()
                 if zlib.crc32(data) == message.check:
-                    self._restore(Snapshot(message.index, message.index_term, message.group, data))
+                    self._install_snapshot(Snapshot(message.index, message.index_term, message.group, data))
                     self.send(sender, Appended(self.term, message.round, message.index, True))
                     return
         self.send(sender, ChunkTaken(self.term, message.index, len(self._chunks), message.round))
 
-    def _restore(self, snapshot: Snapshot) -> None:
+    def _install_snapshot(self, snapshot: Snapshot) -> None:
         self.log.compact(snapshot)
         self.write(snapshot=snapshot)
         self.commit = snapshot.index
@@ -390,12 +390,12 @@ class RaftNode:
         """Queues a durable write of the term and the vote, with any given entries or snapshot."""
         self._writes += 1
         self.actions.append(Write(self._writes, self.term, self._vote, start, entries, snapshot))
-        self._wanted.append(_Wanted(self._writes, start or self.log.last + 1, self.log.last))
-        self.durable = min(self.durable, self._wanted[-1].start - 1)
+        self._pending_writes.append(_PendingWrite(self._writes, start or self.log.last + 1, self.log.last))
+        self.durable = min(self.durable, self._pending_writes[-1].start - 1)
 
     def send(self, to: str, message: Message, *, at_once: bool = False) -> None:
         """Sends a message once all earlier writes are durable, or immediately with ``at_once``."""
-        if self._wanted and not at_once:
+        if self._pending_writes and not at_once:
             self._waiting.append((self._writes, Send(to, message)))
         else:
             self.actions.append(Send(to, message))

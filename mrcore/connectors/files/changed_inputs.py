@@ -55,12 +55,16 @@ def shared_file(removed: bytes, others: Sequence[bytes]) -> bytes | None:
 def _files_of(path: bytes) -> Iterator[tuple[tuple[int, int], bytes]]:
     """Yields the key and the path of each file that an input includes; nothing if it cannot be listed."""
     with contextlib.suppress(InputError):
-        files = list_files(path, Skipping(copied_paths((), all_files=True)), is_bounded=False) if _is_set(path) else []
+        files = (
+            list_files(path, Skipping(copied_paths((), all_files=True)), is_bounded=False)
+            if _is_directory_or_pattern(path)
+            else []
+        )
         files += [(path, status)] if (status := status_of(path)) is not None and status.is_regular else []
         yield from [(status.key, file) for file, status in files]
 
 
-def _is_set(path: bytes) -> bool:
+def _is_directory_or_pattern(path: bytes) -> bool:
     """Whether an input is a directory or a pattern."""
     return os.path.isdir(path) or (glob.has_magic(path) and not os.path.lexists(path))
 
@@ -79,7 +83,7 @@ def with_inputs(records: Sequence[Record], before: Sequence[bytes], now: Mapping
     if not isinstance(records[0], Snapshot):
         records = [Snapshot(0, (), 0, TIME_MIN, ()), *records]
     assert isinstance(records[0], Snapshot)
-    state = change.state(_decode(records[0].found, _check_of(before)))
+    state = change.state(_decode(records[0].found, _inputs_checksum(before)))
     first, *epochs = [replace(record, partitions=change.cuts(record.partitions)) for record in records]
     current = [position_of(cut) for record in (first, *epochs) for cut in record.partitions]
     state.ended += change.read_already(state, [position for position in current if position is not None])
@@ -90,20 +94,20 @@ class _Change:
     """Translates paths and input numbers from the old inputs to the new. See :func:`with_inputs` for the arguments."""
 
     def __init__(self, before: Sequence[bytes], now: Mapping[int, bytes]) -> None:
-        self._before = before
-        self._now = now
+        self._old_inputs = before
+        self._new_inputs = now
 
     def state(self, state: _State) -> _State:
         """Returns the saved state of the file source, translated to the new inputs."""
         memory = _with_positions(state.memory, self._position)
         mark = memory.mark
-        mark.inputs = self._number(min(mark.inputs, len(self._before)))
+        mark.inputs = self._number(min(mark.inputs, len(self._old_inputs)))
         if mark.through is not None:
             mark.through = self._place(mark.through) or (self._number(mark.through[0]), b"")
         begun = [(place, *rest) for old, *rest in state.begun if (place := self._place(old)) is not None]
         ended = [(path, self._position(end)) for old, end in state.ended if (path := self._path(old)) is not None]
         renamed = [(log, self._position(end)) for old, end in state.renamed if (log := self._path(old)) is not None]
-        paths = _check_of(list(self._now.values()))
+        paths = _inputs_checksum(list(self._new_inputs.values()))
         return replace(state, paths=paths, memory=memory, begun=begun, ended=ended, renamed=renamed)
 
     def cuts(self, cuts: Sequence[PartitionCut]) -> tuple[PartitionCut, ...]:
@@ -122,8 +126,8 @@ class _Change:
         A rotated log is an example.
         """
         ends_by_key = {end.file.key: end for end in (*state.memory.last, *state.memory.rotated)}
-        retained_inputs = [path for number, path in self._now.items() if number < len(self._before)]
-        for path in list(self._now.values())[len(retained_inputs) :]:
+        retained_inputs = [path for number, path in self._new_inputs.items() if number < len(self._old_inputs)]
+        for path in list(self._new_inputs.values())[len(retained_inputs) :]:
             if (status := status_of(path)) is None or any(includes(input_path, path) for input_path in retained_inputs):
                 continue
             if status.key in ends_by_key:
@@ -133,38 +137,42 @@ class _Change:
 
     def _number(self, number: int) -> int:
         """Returns the new index of an input, given its old index."""
-        return sum([old_number < number for old_number in self._now])
+        return sum([old_number < number for old_number in self._new_inputs])
 
     def _place(self, place: Place) -> Place | None:
         """Translates an (input number, path) pair to the new inputs. Returns None if its input was removed."""
         number, path = place
         if log_of(path) is not None:
             return (0, new_path) if (new_path := self._path(path)) is not None else None
-        if number not in self._now:
+        if number not in self._new_inputs:
             return None
-        return self._number(number), _moved(path, self._before[number], self._now[number])
+        return self._number(number), _rebase_path(path, self._old_inputs[number], self._new_inputs[number])
 
     def _path(self, path: bytes, spell: Callable[[bytes], bytes] = bytes) -> bytes | None:
         """Returns a path as spelled under the new inputs, or None if the first input that included it was removed."""
         if (log := log_of(path)) is not None:
             return (new_log := self._path(log, spell)) and new_log + path[len(log) :]
-        owners = [number for number, old_input in enumerate(self._before) if includes(spell(old_input), path)]
+        owners = [number for number, old_input in enumerate(self._old_inputs) if includes(spell(old_input), path)]
         if not owners:
             return path
         number = owners[0]
-        return _moved(path, spell(self._before[number]), spell(self._now[number])) if number in self._now else None
+        return (
+            _rebase_path(path, spell(self._old_inputs[number]), spell(self._new_inputs[number]))
+            if number in self._new_inputs
+            else None
+        )
 
     def _position(self, position: Position) -> Position:
         """Returns a position with its new path. A rotated file moves with the input in the same directory."""
         path = self._path(position.path) or position.path
-        for number, old in enumerate(self._before):
+        for number, old in enumerate(self._old_inputs):
             folder = os.path.dirname(path)
-            if number in self._now and folder == os.path.dirname(old) and not os.path.isdir(folder):
-                path = _moved(path, folder, os.path.dirname(self._now[number]))
+            if number in self._new_inputs and folder == os.path.dirname(old) and not os.path.isdir(folder):
+                path = _rebase_path(path, folder, os.path.dirname(self._new_inputs[number]))
         return replace(position, path=path)
 
 
-def _moved(path: bytes, old: bytes, new: bytes) -> bytes:
+def _rebase_path(path: bytes, old: bytes, new: bytes) -> bytes:
     """Returns ``path`` with the prefix from an input's old spelling replaced by the prefix from its new spelling."""
     # Strip common trailing components, such as a pattern.
     while old != new and os.path.basename(old) == os.path.basename(new) and path != old:
@@ -193,6 +201,6 @@ def _with_positions(value: Any, change: Callable[[Position], Position]) -> Any:
     return change(copy) if isinstance(copy, Position) else copy
 
 
-def _check_of(paths: Sequence[bytes]) -> int:
+def _inputs_checksum(paths: Sequence[bytes]) -> int:
     """Returns the checksum that identifies a list of inputs in the saved state of followed files."""
     return xxh3_64_intdigest(b"\0".join(paths))

@@ -16,7 +16,7 @@ from mrcore.connectors.files.identity import HEAD_BYTES, FileId, Position
 from mrcore.connectors.files.open_file import OpenFile, opened
 from mrcore.errors import InputError
 from mrcore.formats.codecs.compressed import HEAD_BYTES as MARK_BYTES
-from mrcore.formats.codecs.compressed import UNICODE, has_packed_name, packing_of
+from mrcore.formats.codecs.compressed import UNICODE, has_compressed_suffix, packing_of
 from mrcore.formats.codecs.decompression import Decompressor
 
 _SECOND_NS = 1_000_000_000  # some programs preserve a file's mtime only to the second
@@ -51,7 +51,7 @@ def compare_open(file: OpenFile, position: Position) -> Match:
     has_same_mtime = status.written_ns // _SECOND_NS == position.written_ns // _SECOND_NS
     try:
         codec = packing_of(file.path, os.pread(file.fd, MARK_BYTES, 0))
-        if position.inner >= 0 or has_packed_name(position.path) or codec in ("", *UNICODE):
+        if position.inner >= 0 or has_compressed_suffix(position.path) or codec in ("", *UNICODE):
             return _compare_bytes(file, status.size, position)
         if position.file.head_bytes:
             return _compare_text(file, codec, position, is_untouched=status.written_ns == position.written_ns)
@@ -75,7 +75,7 @@ def shared_size(copy: OpenFile, log: OpenFile) -> int:
             end = _end_of_text(copy, codec, log, log.status().size + 1)
     except InputError:  # unsupported or corrupt; the error is reported if the file's rows are read
         return 0
-    return end.offset if end is not None and log.has(end) else 0
+    return end.offset if end is not None and log.matches_position(end) else 0
 
 
 def is_extended_by(file: OpenFile, later: OpenFile) -> bool:
@@ -100,7 +100,7 @@ def padding_of(path: bytes) -> int:
         if file is None:
             return 0
         codec = packing_of(path, os.pread(file.fd, MARK_BYTES, 0))
-        return Text(file, codec).measure_padding() if codec else file.padding
+        return DecompressedScanner(file, codec).measure_padding() if codec else file.padding
 
 
 def _end_of_text(file: OpenFile, codec: str, reference: OpenFile | None, size_max: int) -> Position | None:
@@ -108,10 +108,10 @@ def _end_of_text(file: OpenFile, codec: str, reference: OpenFile | None, size_ma
 
     Returns None if the content is empty, or if it does not start with the same bytes as ``reference``.
     """
-    text = Text(file, codec)
+    text = DecompressedScanner(file, codec)
     head = text.head()
     identity = FileId(0, 0, 0, xxh3_64_intdigest(head), len(head))
-    if not head or (reference is not None and not reference.begins_as(identity)):
+    if not head or (reference is not None and not reference.has_same_head(identity)):
         return None
     tail = text.read_to(size_max)
     return Position(identity, b"", text.offset, xxh3_64_intdigest(tail), len(tail), 0)
@@ -119,11 +119,11 @@ def _end_of_text(file: OpenFile, codec: str, reference: OpenFile | None, size_ma
 
 def _compare_bytes(file: OpenFile, size: int, position: Position) -> Match:
     """Compares the raw bytes of a file with the checksums and the offset of a position."""
-    if not position.file.head_bytes or not file.begins_as(position.file):
+    if not position.file.head_bytes or not file.has_same_head(position.file):
         return Match.OTHER
     if size < position.offset:
         return Match.SHORTER
-    if position.checked >= 0 and not file.has(position):
+    if position.checked >= 0 and not file.matches_position(position):
         return Match.OTHER
     return Match.LONGER if size > position.offset else Match.EQUAL
 
@@ -134,7 +134,7 @@ def _compare_text(file: OpenFile, codec: str, position: Position, *, is_untouche
     ``is_untouched`` is whether the file has exactly the position's mtime. Then only the first bytes of a large,
     completely read file are compared.
     """
-    text = Text(file, codec)
+    text = DecompressedScanner(file, codec)
     head_size = position.file.head_bytes
     head = text.head()
     if position.file.head not in (
@@ -153,7 +153,7 @@ def _compare_text(file: OpenFile, codec: str, position: Position, *, is_untouche
     return Match.LONGER if text.offset > position.offset else Match.EQUAL
 
 
-class Text:
+class DecompressedScanner:
     """Scans the decompressed content of a file once, in bounded memory.
 
     Attributes:
@@ -163,10 +163,10 @@ class Text:
 
     def __init__(self, file: OpenFile, packing: str) -> None:
         self._file = file
-        self._taken = 0
-        self._text = Decompressor(self._take, packing, file.path, may_grow=True)
+        self._compressed_offset = 0
+        self._decompressor = Decompressor(self._read_compressed, packing, file.path, may_grow=True)
         # The most recently decompressed bytes, and the offset after them.
-        self._held = b""
+        self._buffer = b""
         self._end = 0
         self.padding = 0
         self.offset = 0
@@ -177,7 +177,7 @@ class Text:
         while len(head) < HEAD_BYTES and (piece := self._read(_PIECE_BYTES if self._end else 4 * HEAD_BYTES)):
             head += piece if head else b"" if piece == bytes(len(piece)) else piece.lstrip(b"\0")
             self.padding = self._end - len(head)
-        self._held = bytes(min(self.padding, HEAD_BYTES)) + head
+        self._buffer = bytes(min(self.padding, HEAD_BYTES)) + head
         return head[:HEAD_BYTES]
 
     def measure_padding(self) -> int:
@@ -188,20 +188,20 @@ class Text:
     def read_to(self, offset: int) -> bytes:
         """Advances to an offset or to the end, and returns up to ``HEAD_BYTES`` bytes that precede that point."""
         while self._end < offset and (piece := self._read(_PIECE_BYTES)):
-            self._held = self._held[-HEAD_BYTES:] + piece
+            self._buffer = self._buffer[-HEAD_BYTES:] + piece
         self.offset = min(offset, self._end)
-        tail = self._held[: max(0, len(self._held) - (self._end - self.offset))][-HEAD_BYTES:]
+        tail = self._buffer[: max(0, len(self._buffer) - (self._end - self.offset))][-HEAD_BYTES:]
         return tail.rjust(min(self.offset, HEAD_BYTES), b"\0")
 
     def _read(self, size: int) -> bytes:
         """Decompresses and returns the next bytes, at most ``size``."""
         with memoryview(bytearray(size)) as view:
-            piece = bytes(view[: self._text.readinto(view)])
+            piece = bytes(view[: self._decompressor.readinto(view)])
         self._end += len(piece)
         return piece
 
-    def _take(self, view: memoryview) -> int:
+    def _read_compressed(self, view: memoryview) -> int:
         """Reads the next compressed bytes into ``view``, and returns their number."""
-        count = os.preadv(self._file.fd, [view], self._taken)
-        self._taken += count
+        count = os.preadv(self._file.fd, [view], self._compressed_offset)
+        self._compressed_offset += count
         return count

@@ -1,8 +1,8 @@
 """Lets worker processes read file partitions while the coordinator tracks all files.
 
-The reader of a partition (a lineage) reports to a tracker, :class:`mrcore.connectors.files.lineage.Files`. In a worker,
-:class:`FilesProxy` turns these calls into messages, which :class:`LineageDelegator` handles in the coordinator. Few
-messages need a reply: only a reader that searches for its next file must know whether another reader has it.
+The reader of a partition (a lineage) reports to a tracker, :class:`mrcore.connectors.files.lineage.FileTracker`. In a
+worker, :class:`FilesProxy` turns these calls into messages, which :class:`LineageDelegator` handles in the coordinator.
+Few messages need a reply: only a reader that searches for its next file must know whether another reader has it.
 """
 
 from __future__ import annotations
@@ -11,18 +11,18 @@ import io
 import pickle
 from typing import NamedTuple
 
-from mrcore.connectors.files.at_work import AtWork
-from mrcore.connectors.files.descriptors import Descriptors
+from mrcore.connectors.files.at_work import ActivePartitions
+from mrcore.connectors.files.descriptors import DescriptorPool
 from mrcore.connectors.files.identity import FileStatus, Key, Position, status_of
-from mrcore.connectors.files.packed_file import Decompressors
-from mrcore.connectors.files.writers import Writer, Writers
+from mrcore.connectors.files.packed_file import DecompressorPool
+from mrcore.connectors.files.writers import Writer, WriterDetector
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from mrcore.connectors.files.lineage import Lineage
-    from mrcore.connectors.files.wake_up import WakeUp
+    from mrcore.connectors.files.wake_up import InotifyWatcher
 
 
 class IsFree(NamedTuple):
@@ -32,7 +32,7 @@ class IsFree(NamedTuple):
     status: FileStatus
 
 
-class Taken(NamedTuple):
+class FileOpened(NamedTuple):
     """Reports that a partition's reader has opened a file."""
 
     origin: bytes
@@ -54,7 +54,7 @@ class Completed(NamedTuple):
     changed_ns: int
 
 
-class Left(NamedTuple):
+class RenamedFileLeft(NamedTuple):
     """Reports that a partition's reader has moved on from a renamed file to a newer file."""
 
     origin: bytes
@@ -62,24 +62,24 @@ class Left(NamedTuple):
     handle: bytes
 
 
-class Emptied(NamedTuple):
+class FileTruncated(NamedTuple):
     """Reports that a file was truncated or replaced after it was read up to a position."""
 
     position: Position
 
 
-class Doubted(NamedTuple):
+class CopySkipped(NamedTuple):
     """Reports that a rotated file was skipped as a copy, although it may hold different rows."""
 
     origin: bytes
     path: bytes
 
 
-class LostSome(NamedTuple):
+class GapSkipped(NamedTuple):
     """Reports that data disappeared before it was read."""
 
 
-class Replaced(NamedTuple):
+class SwitchedToCopy(NamedTuple):
     """Reports that reading continues after a position in a copy of the file."""
 
     position: Position
@@ -98,7 +98,18 @@ class Ended(NamedTuple):
     is_last: bool = False
 
 
-Note = IsFree | Taken | Reached | Completed | Left | Emptied | Doubted | LostSome | Replaced | Ended
+TrackerMessage = (
+    IsFree
+    | FileOpened
+    | Reached
+    | Completed
+    | RenamedFileLeft
+    | FileTruncated
+    | CopySkipped
+    | GapSkipped
+    | SwitchedToCopy
+    | Ended
+)
 
 
 # ---- in the worker ----
@@ -107,18 +118,18 @@ Note = IsFree | Taken | Reached | Completed | Left | Emptied | Doubted | LostSom
 class FilesProxy:
     """Forwards the events and requests of a worker's file readers to the tracker in the coordinator.
 
-    It implements :class:`mrcore.connectors.files.lineage.Files`.
+    It implements :class:`mrcore.connectors.files.lineage.FileTracker`.
 
     Args:
         send: sends a message, and returns the reply if the message is a request.
     """
 
-    def __init__(self, send: Callable[[Note], bool], wake_up: WakeUp) -> None:
-        self._tell = send
-        self._wake_up = wake_up
-        self.decompressors = Decompressors()
-        self.descriptors = Descriptors()
-        self._writers = Writers()
+    def __init__(self, send: Callable[[TrackerMessage], bool], wake_up: InotifyWatcher) -> None:
+        self._send = send
+        self._watcher = wake_up
+        self.decompressors = DecompressorPool()
+        self.descriptors = DescriptorPool()
+        self._writers = WriterDetector()
         self._lineages: dict[bytes, Lineage] = {}
         self._watches: dict[bytes, int] = {}
         self._reached: dict[bytes, Position | None] = {}
@@ -134,54 +145,54 @@ class FilesProxy:
         if origin in self._lineages:
             self._lineages[origin].finish()
 
-    def tell_reached(self) -> None:
+    def report_progress(self) -> None:
         """Reports the read positions that have changed to the coordinator. Call it when there is nothing to read."""
         for origin, lineage in self._lineages.items():
             if (reached := lineage.reached) != self._reached.get(origin):
                 self._reached[origin] = reached
-                self._tell(Reached(origin, reached))
+                self._send(Reached(origin, reached))
 
     def is_free(self, lineage: Lineage, status: FileStatus) -> bool:
         """Asks the coordinator whether a reader may open a file next."""
-        return self._tell(IsFree(lineage.origin, status))
+        return self._send(IsFree(lineage.origin, status))
 
-    def take(self, lineage: Lineage) -> None:
+    def record_opened(self, lineage: Lineage) -> None:
         """Watches the file that a reader has opened, and reports it to the coordinator."""
-        self._wake_up.end_watch(self._watches.pop(lineage.origin, -1))
-        self._watches[lineage.origin] = self._wake_up.watch_file(lineage.fd)
-        self._tell(Taken(lineage.origin, lineage.key))
+        self._watcher.end_watch(self._watches.pop(lineage.origin, -1))
+        self._watches[lineage.origin] = self._watcher.watch_file(lineage.fd)
+        self._send(FileOpened(lineage.origin, lineage.key))
 
     def writer(self, lineage: Lineage, device: int) -> Writer:
         """Returns whether a process has the reader's current file open for writing, as far as is known."""
-        return self._writers.of(lineage.fd, device, self._wake_up.was_closed(self._watches[lineage.origin]))
+        return self._writers.of(lineage.fd, device, self._watcher.was_closed(self._watches[lineage.origin]))
 
-    def leave(self, lineage: Lineage, position: Position, handle: bytes) -> None:
+    def watch_renamed(self, lineage: Lineage, position: Position, handle: bytes) -> None:
         """Asks the coordinator to watch a renamed log, and waits until it has opened the file through ``handle``."""
-        self._tell(Left(lineage.origin, position, handle))
+        self._send(RenamedFileLeft(lineage.origin, position, handle))
         if handle and (status := status_of(handle)) is not None:
             self.is_free(lineage, status)  # the reply arrives only after the coordinator has opened the file
 
-    def complete(self, lineage: Lineage, position: Position, changed_ns: int) -> None:
-        self._tell(Completed(lineage.origin, position, changed_ns))
+    def record_completed(self, lineage: Lineage, position: Position, changed_ns: int) -> None:
+        self._send(Completed(lineage.origin, position, changed_ns))
 
-    def empty(self, position: Position) -> None:
-        self._tell(Emptied(position))
+    def record_truncation(self, position: Position) -> None:
+        self._send(FileTruncated(position))
 
-    def doubt(self, lineage: Lineage, path: bytes) -> None:
-        self._tell(Doubted(lineage.origin, path))
+    def warn_skipped_copy(self, lineage: Lineage, path: bytes) -> None:
+        self._send(CopySkipped(lineage.origin, path))
 
-    def lose(self) -> None:
-        self._tell(LostSome())
+    def record_gap(self) -> None:
+        self._send(GapSkipped())
 
     def replace(self, position: Position) -> None:
-        self._tell(Replaced(position))
+        self._send(SwitchedToCopy(position))
 
     def end(self, lineage: Lineage) -> None:
         """Stops tracking a partition that has ended, and reports its end position to the coordinator."""
-        self._wake_up.end_watch(self._watches.pop(lineage.origin, -1))
+        self._watcher.end_watch(self._watches.pop(lineage.origin, -1))
         self._reached.pop(lineage.origin, None)
         del self._lineages[lineage.origin]
-        self._tell(Ended(lineage.origin, lineage.position(0), lineage.is_last))
+        self._send(Ended(lineage.origin, lineage.position(0), lineage.is_last))
 
 
 class _Unpickler(pickle.Unpickler):
@@ -229,11 +240,11 @@ class RemoteLineage:
 class LineageDelegator:
     """Hands partition readers to worker processes, and applies their messages to the file tracker."""
 
-    def __init__(self, files: AtWork) -> None:
+    def __init__(self, files: ActivePartitions) -> None:
         self._files = files
         self._delegated: dict[bytes, RemoteLineage] = {}
         # By worker: the partition and the file that it was allowed to open next.
-        self._promised: dict[int, tuple[bytes, Key]] = {}
+        self._reserved: dict[int, tuple[bytes, Key]] = {}
 
     def delegate(self, lineage: Lineage, finish: Callable[[bytes], None]) -> bytes:
         """Returns an unopened partition reader pickled for a worker, and replaces it locally with a stand-in.
@@ -248,32 +259,32 @@ class LineageDelegator:
         self._files.partitions[lineage.origin].lineage = remote
         return data.getvalue()
 
-    def take(self, worker: int, note: Note) -> bool:
+    def on_worker_message(self, worker: int, note: TrackerMessage) -> bool:
         """Applies a worker's message to the file tracker. Returns the reply to a request, and otherwise True."""
-        self._promised.pop(worker, None)
+        self._reserved.pop(worker, None)
         match note:
             case IsFree(origin, status):
-                is_reserved = any(owner != origin and key == status.key for owner, key in self._promised.values())
+                is_reserved = any(owner != origin and key == status.key for owner, key in self._reserved.values())
                 is_free = not is_reserved and self._files.is_free(self._delegated[origin], status)
                 if is_free:
-                    self._promised[worker] = origin, status.key
+                    self._reserved[worker] = origin, status.key
                 return is_free
-            case Taken(origin, key):
+            case FileOpened(origin, key):
                 self._delegated[origin].key = key
-                self._files.take(self._delegated[origin])
+                self._files.record_opened(self._delegated[origin])
             case Reached(origin, position):
                 self._delegated[origin].reached = position
             case Completed(origin, position, changed_ns):
-                self._files.complete(self._delegated[origin], position, changed_ns)
-            case Left(origin, position, handle):
-                self._files.leave(self._delegated[origin], position, handle)
-            case Emptied(position):
-                self._files.empty(position)
-            case Doubted(origin, path):
-                self._files.doubt(self._delegated[origin], path)
-            case LostSome():
-                self._files.lose()
-            case Replaced(position):
+                self._files.record_completed(self._delegated[origin], position, changed_ns)
+            case RenamedFileLeft(origin, position, handle):
+                self._files.watch_renamed(self._delegated[origin], position, handle)
+            case FileTruncated(position):
+                self._files.record_truncation(position)
+            case CopySkipped(origin, path):
+                self._files.warn_skipped_copy(self._delegated[origin], path)
+            case GapSkipped():
+                self._files.record_gap()
+            case SwitchedToCopy(position):
                 self._files.replace(position)
             case Ended(origin, position, is_last):
                 self._files.has_early_end |= not is_last
@@ -287,4 +298,4 @@ class _Pickler(pickle.Pickler):
     """Pickles a partition reader with a placeholder for the file tracker, which stays in this process."""
 
     def persistent_id(self, value: object) -> str | None:
-        return "files" if isinstance(value, AtWork) else None
+        return "files" if isinstance(value, ActivePartitions) else None

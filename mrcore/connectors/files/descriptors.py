@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from mrcore.connectors.files.open_file import OpenFile
 
 
-class Descriptors:
+class DescriptorPool:
     """Limits the number of open files by closing the least recently read file.
 
     Args:
@@ -18,14 +18,14 @@ class Descriptors:
     """
 
     def __init__(self, max_open: int | None = None) -> None:
-        self._most = max_open or max(1, (resources.descriptors() - len(resources.open_files())) * 3 // 4)
+        self._capacity = max_open or max(1, (resources.descriptors() - len(resources.open_files())) * 3 // 4)
         self._files: dict[OpenFile, None] = {}
 
     def use(self, file: OpenFile) -> None:
         """Marks a file as most recently used. If the pool is full, closes the least recently used descriptor."""
         self._files.pop(file, None)
-        if len(self._files) >= self._most:
-            next(iter(self._files)).rest()
+        if len(self._files) >= self._capacity:
+            next(iter(self._files)).release_descriptor()
         self._files[file] = None
 
     def forget(self, file: OpenFile) -> None:

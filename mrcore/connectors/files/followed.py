@@ -4,8 +4,8 @@ A file that the user names directly is one permanent partition, together with it
 directory or a pattern is also a partition, which ends when no writer has it open. If such a file is written again or
 replaced, the partition is rediscovered and resumes where it stopped.
 
-The caller stores :meth:`Followed.state` together with the positions of the unfinished partitions, and passes both back
-on restart. Then each line is read exactly once, no matter when the process was killed.
+The caller stores :meth:`FileFollower.state` together with the positions of the unfinished partitions, and passes both
+back on restart. Then each line is read exactly once, no matter when the process was killed.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ import time
 import msgspec
 from xxhash import xxh3_64_intdigest
 
-from mrcore.connectors.files.arrivals import Arrivals, Listed
-from mrcore.connectors.files.at_work import AtWork, Begun, Partition
+from mrcore.connectors.files.arrivals import Arrivals, ListedFile
+from mrcore.connectors.files.at_work import ActivePartitions, StartedPartition, Partition
 from mrcore.connectors.files.copies import Match
 from mrcore.connectors.files.cut import path_now
 from mrcore.connectors.files.identity import FileStatus, Key, Position, name_of, not_followed, status_of
@@ -30,8 +30,8 @@ from mrcore.connectors.files.listing import list_files
 from mrcore.connectors.files.remount import remounted, remounted_key
 from mrcore.connectors.files.renamed_logs import log_of
 from mrcore.connectors.files.rotation import has_log_name, is_rotated_name
-from mrcore.connectors.files.unseen_logs import NO_FILE, FirstLook, UnseenLogs, blank_at, decode_look
-from mrcore.connectors.files.wake_up import WakeUp
+from mrcore.connectors.files.unseen_logs import NO_FILE, FirstLook, UnseenLogs, absent_log_position, decode_first_scan
+from mrcore.connectors.files.wake_up import InotifyWatcher
 from mrcore.errors import CorruptionError, InputError, UsageError
 from mrcore.formats.discovery.content import has_binary_name
 from mrcore.formats.discovery.inputs import find_inputs
@@ -39,9 +39,9 @@ from mrcore.formats.discovery.paths import followed_paths
 from mrcore.formats.discovery.skipping import Skipping, check_unversioned
 from mrcore.storage.inputs.mapped import STDIN
 
-FILES_FEW = 10_000
+UNTHROTTLED_FILES_MAX = 10_000
 PAUSE_S = 0.0002
-"""The pause between scans, in seconds per file, once there are more than ``FILES_FEW`` files.
+"""The pause between scans, in seconds per file, once there are more than ``UNTHROTTLED_FILES_MAX`` files.
 
 A scan takes about 10 µs per file, and thus a small share of the time.
 """
@@ -53,11 +53,11 @@ _NO_KEY = 0, 0
 
 
 class _State(msgspec.Struct, array_like=True):
-    """The persistent state that :meth:`Followed.state` encodes."""
+    """The persistent state that :meth:`FileFollower.state` encodes."""
 
     paths: int  # XXH3-64 of the paths
     memory: Memory = msgspec.field(default_factory=Memory)
-    begun: list[Begun] = []
+    begun: list[StartedPartition] = []
     # Files that the user named directly, and that do not exist yet or were drained.
     ended: list[tuple[bytes, Position]] = []
     renamed: list[tuple[bytes, Position]] = []  # for each watched renamed file: its log, and how far it was read
@@ -65,7 +65,7 @@ class _State(msgspec.Struct, array_like=True):
     looked_ns: int = 0  # every log that existed at this time has a position; if 0, the stream's first scan applies
 
 
-class Followed:
+class FileFollower:
     """Discovers the partitions of a file source, and remembers which have ended.
 
     All calls come from one thread, and none blocks. Hard links count as one file, because they cannot be distinguished
@@ -88,7 +88,7 @@ class Followed:
         memory: a worker's memory budget in bytes, of which a decompression window may use half; 0 for no limit.
 
     Attributes:
-        is_over: whether :meth:`look` will find no more partitions.
+        is_over: whether :meth:`discover` will find no more partitions.
 
     Raises:
         UsageError: an argument is invalid, or the state belongs to different paths.
@@ -120,46 +120,49 @@ class Followed:
         self._options = followed_paths(paths, paths)
         self._skipped: dict[bytes, float] | None = None  # when each path was first skipped; None before the first scan
         self._is_bounded = is_bounded
-        self._is_last_look = is_bounded
+        self._is_last_scan = is_bounded
         saved_state = _decode(state, xxh3_64_intdigest(b"\0".join(self._paths)))
-        self._check = saved_state.paths
+        self._paths_checksum = saved_state.paths
         olddirs = saved_state.olddirs if olddirs is None else olddirs
         reader = self._options.reader
         self._rules = Rules(settle_s, rotate_wait_s, on_gap == "skip", is_raw, reader, memory, idle_s, olddirs)
-        self._first = decode_look(first_look) if first_look else FirstLook(self._paths, time.time_ns())
+        self._first_scan = decode_first_scan(first_look) if first_look else FirstLook(self._paths, time.time_ns())
         # Every log that existed at _since_ns has a position. _started_ns is when the last scan started.
         self._since_ns = saved_state.looked_ns
         self._started_ns = 0
         self._inputs_before = saved_state.memory.mark.inputs  # inputs from this index on were added in this run
-        self._known = KnownFiles(saved_state.memory)
-        self._wake_up = WakeUp()
-        self._at_work = AtWork(self._known, self._wake_up, dict(saved_state.ended), olddirs)
-        self._at_work.renamed.restore(saved_state.renamed)
-        self._arrivals = Arrivals(self._known, self._at_work, self._rules)
-        self._found = [self._add(*begun) for begun in saved_state.begun]
-        for partition, (_, _, key) in zip(self._found, saved_state.begun, strict=True):
+        self._known_files = KnownFiles(saved_state.memory)
+        self._watcher = InotifyWatcher()
+        self._active = ActivePartitions(self._known_files, self._watcher, dict(saved_state.ended), olddirs)
+        self._active.renamed.restore(saved_state.renamed)
+        self._arrivals = Arrivals(self._known_files, self._active, self._rules)
+        self._new_partitions = [self._add(*begun) for begun in saved_state.begun]
+        for partition, (_, _, key) in zip(self._new_partitions, saved_state.begun, strict=True):
             partition.key = key
         self._closed: set[bytes] = set()
         self._folders: set[Key] = set()  # the directories seen in the last scan
-        self._looked_s = 0.0
-        self._count = 0
+        self._last_scan_s = 0.0
+        self._file_count = 0
         self.is_over = False
 
     @property
-    def files(self) -> AtWork:
+    def files(self) -> ActivePartitions:
         """The tracker of active partitions, for callers that delegate reading to other processes."""
-        return self._at_work
+        return self._active
 
     def complete(self) -> list[Position]:
         """Returns the end positions of the finished files that still exist."""
-        listed = [file for file in self._known.all() if file.place is not None]
+        listed = [file for file in self._known_files.all() if file.place is not None]
         existing = [file.position for file in listed if file.is_there or path_now(file.position)]
-        ends = {end.file.key: end for end in [*existing, *self._known.rotated.present()]}
+        ends = {end.file.key: end for end in [*existing, *self._known_files.rotated.present()]}
         return list(ends.values())
 
     def counters(self) -> dict[str, int]:
         """Returns how often files were truncated or replaced, and how often lost data was skipped (``on_gap``)."""
-        counts = {"files_emptied": self._at_work.emptied, "files_lost": self._at_work.lost + self._arrivals.gaps}
+        counts = {
+            "files_emptied": self._active.truncation_count,
+            "files_lost": self._active.gap_count + self._arrivals.gaps,
+        }
         return {name: count for name, count in counts.items() if count}
 
     @property
@@ -169,8 +172,8 @@ class Followed:
 
     def wants_snapshot(self) -> bool:
         """Whether a file was truncated or deleted since the last call, so that a replay might not find its rows."""
-        is_wanted = self._at_work.wants_snapshot
-        self._at_work.wants_snapshot = False
+        is_wanted = self._active.wants_snapshot
+        self._active.wants_snapshot = False
         return is_wanted
 
     def fileno(self) -> int:
@@ -178,19 +181,19 @@ class Followed:
 
         The operating system may drop events, so the caller must still scan and read every few seconds.
         """
-        return self._wake_up.fd
+        return self._watcher.fd
 
     def clear(self) -> bool:
         """Consumes the pending events of :meth:`fileno`. Call it before reading files.
 
         Returns:
-            Whether :meth:`look` may find new partitions.
+            Whether :meth:`discover` may find new partitions.
         """
-        closed, is_new = self._wake_up.take()
+        closed, is_new = self._watcher.read_events()
         self._closed |= closed
-        return is_new or self._at_work.renamed.has_news
+        return is_new or self._active.renamed.needs_scan
 
-    def look(self, now_s: float) -> list[Lineage]:
+    def discover(self, now_s: float) -> list[Lineage]:
         """Scans the inputs, and returns the readers of new partitions in the order in which a batch job reads files.
 
         It takes about 10 µs for each file in the directories and patterns.
@@ -202,11 +205,13 @@ class Followed:
             InputError: a directory or file cannot be read, or it is unknown whether a file was already read.
         """
         self.clear()
-        is_throttled = self._count > FILES_FEW and 0 <= now_s - self._looked_s < self._count * PAUSE_S
-        self.is_over &= not (self._at_work.has_early_end or self._at_work.renamed.has_news)
-        self._at_work.has_early_end = False
-        if self.is_over or (is_throttled and not self._is_last_look):
-            self._at_work.renamed.has_news = False
+        is_throttled = (
+            self._file_count > UNTHROTTLED_FILES_MAX and 0 <= now_s - self._last_scan_s < self._file_count * PAUSE_S
+        )
+        self.is_over &= not (self._active.has_early_end or self._active.renamed.needs_scan)
+        self._active.has_early_end = False
+        if self.is_over or (is_throttled and not self._is_last_scan):
+            self._active.renamed.needs_scan = False
             return []
         started_ns = time.time_ns()
         skipping = Skipping(self._options)
@@ -219,20 +224,20 @@ class Followed:
         is_first = self._skipped is None
         self._check_listed(listed, skipping, now_s)
         self._advance_since()
-        is_unwatched = is_first or now_s - self._looked_s >= UNWATCHED_S
+        is_unwatched = is_first or now_s - self._last_scan_s >= UNWATCHED_S
         log_starts = self._new_logs(named, listed) if is_unwatched else {}
-        self._found += self._begin_named(named, log_starts)
-        self._found += self._begin_renamed(now_s)
-        self._found += self._sort_out(listed, log_starts, now_s, started_ns, is_first=is_first)
-        for partition in self._found if is_unwatched else ():
+        self._new_partitions += self._begin_named(named, log_starts)
+        self._new_partitions += self._begin_renamed(now_s)
+        self._new_partitions += self._begin_listed(listed, log_starts, now_s, started_ns, is_first=is_first)
+        for partition in self._new_partitions if is_unwatched else ():
             if isinstance(partition.lineage, Lineage):
                 partition.lineage.was_unwatched = True
-        partitions = sorted(self._found, key=lambda partition: partition.place)
-        self._found = []
-        self._looked_s = now_s
-        self._count = len(listed)
+        partitions = sorted(self._new_partitions, key=lambda partition: partition.place)
+        self._new_partitions = []
+        self._last_scan_s = now_s
+        self._file_count = len(listed)
         self._started_ns = started_ns
-        self.is_over = self._is_last_look and not self.unsettled and not self._at_work.renamed.has_news
+        self.is_over = self._is_last_scan and not self.unsettled and not self._active.renamed.needs_scan
         # None is delegated yet.
         return [partition.lineage for partition in partitions if isinstance(partition.lineage, Lineage)]
 
@@ -241,21 +246,21 @@ class Followed:
 
         Its files may have been renamed since, so the caller must open the reader at the partition's start position.
         """
-        partition = next((candidate for candidate in self._found if name_of(candidate.place[1]) == name), None)
+        partition = next((candidate for candidate in self._new_partitions if name_of(candidate.place[1]) == name), None)
         if partition is None:
             partition = self._add_again(name)
         else:
-            self._found.remove(partition)
+            self._new_partitions.remove(partition)
         assert isinstance(partition.lineage, Lineage), "the partition must not be delegated to a worker yet"
         return partition.lineage
 
     def finish(self) -> None:
         """Makes all partitions finish at the current end of their files.
 
-        Call :meth:`look` until :attr:`is_over` is true, to find the remaining partitions.
+        Call :meth:`discover` until :attr:`is_over` is true, to find the remaining partitions.
         """
-        self._is_last_look = True
-        for partition in self._at_work.partitions.values():
+        self._is_last_scan = True
+        for partition in self._active.partitions.values():
             partition.lineage.finish()
 
     def state(self) -> bytes:
@@ -263,43 +268,45 @@ class Followed:
 
         It takes a few kilobytes, plus a few bytes per directory, however many files were read.
         """
-        active = self._at_work
+        active = self._active
         ended = sorted(active.ended.items())
         renamed = active.renamed.state()
         self._advance_since()
-        memory = self._known.memory()
-        state = _State(self._check, memory, active.begun(), ended, renamed, self._rules.olddirs, self._since_ns)
+        memory = self._known_files.memory()
+        state = _State(
+            self._paths_checksum, memory, active.begun(), ended, renamed, self._rules.olddirs, self._since_ns
+        )
         return msgspec.msgpack.encode(state, order="deterministic")
 
     def close(self) -> None:
         """Closes all files."""
-        for partition in self._at_work.partitions.values():
+        for partition in self._active.partitions.values():
             partition.lineage.close()
-        self._at_work.renamed.close()
-        self._wake_up.close()
+        self._active.renamed.close()
+        self._watcher.close()
 
-    def _list(self, skipping: Skipping) -> tuple[list[Place], list[Listed]]:
+    def _list(self, skipping: Skipping) -> tuple[list[Place], list[ListedFile]]:
         """Lists the inputs. Returns the files named directly, and the files found through directories and patterns."""
         named: list[Place] = []
-        listed: list[Listed] = []
+        listed: list[ListedFile] = []
         folders: dict[bytes, Key] = {}
         previous_folders = self._folders
         seen_keys: set[Key] = set()
         for number, path in enumerate(self._paths):
             is_folder = os.path.isdir(path)
             if not is_folder and (os.path.lexists(path) or not glob.has_magic(path)):
-                key = self._look_at(path)
+                key = self._watch_named_file(path)
                 if key is not None and key not in seen_keys:
                     named.append((number, path))
                     seen_keys.add(key)
                 # It may be created and rotated between two scans.
-                elif key is None and path not in self._at_work.partitions:
-                    self._at_work.ended.setdefault(path, self._start_of_absent(path))
+                elif key is None and path not in self._active.partitions:
+                    self._active.ended.setdefault(path, self._start_of_absent(path))
                 continue
             if is_folder:
-                folders[path] = self._look_into(path)
+                folders[path] = self._watch_directory(path)
             else:
-                self._wake_up.watch_folder(path)
+                self._watcher.watch_folder(path)
             for file_path, status in list_files(path, skipping, is_bounded=self._is_bounded):
                 key = status.key
                 if key in seen_keys:
@@ -307,13 +314,15 @@ class Followed:
                 seen_keys.add(key)
                 folder = os.path.dirname(file_path)
                 if folder not in folders:
-                    folders[folder] = self._look_into(folder)
-                counts_at_once = not is_folder or self._is_last_look or folders[folder] not in previous_folders
-                listed.append(Listed((number, file_path), folders[folder], status, key, not is_folder, counts_at_once))
+                    folders[folder] = self._watch_directory(folder)
+                counts_at_once = not is_folder or self._is_last_scan or folders[folder] not in previous_folders
+                listed.append(
+                    ListedFile((number, file_path), folders[folder], status, key, not is_folder, counts_at_once)
+                )
         self._folders = set(folders.values())
         return named, listed
 
-    def _check_listed(self, listed: list[Listed], skipping: Skipping, now_s: float) -> None:
+    def _check_listed(self, listed: list[ListedFile], skipping: Skipping, now_s: float) -> None:
         """Reports skipped files. In the first scan, also rejects the files of a table that has a transaction log."""
         previously_skipped = self._skipped
         options = self._options
@@ -321,40 +330,40 @@ class Followed:
             check_unversioned(filter(has_binary_name, [entry.place[1] for entry in listed]), options, are_named=False)
         self._skipped = {path: (previously_skipped or {}).get(path, now_s) for path in skipping.skipped}
         if previously_skipped is None or any(now_s - since >= SKIPPED_S for since in self._skipped.values()):
-            skipping.tell()
+            skipping.report_skipped()
         else:
-            skipping.tell_uncommitted()
+            skipping.report_uncommitted()
 
     def _advance_since(self) -> None:
         """Advances the time up to which all logs have a position, once every partition of the last scan is open."""
-        if self._started_ns and all(partition.key is not None for partition in self._at_work.partitions.values()):
-            self._since_ns = max(self._since_ns, self._first.time_ns, self._started_ns - SLACK_NS)
+        if self._started_ns and all(partition.key is not None for partition in self._active.partitions.values()):
+            self._since_ns = max(self._since_ns, self._first_scan.time_ns, self._started_ns - SLACK_NS)
 
-    def _is_since_first_look(self, path: bytes) -> bool:
+    def _has_only_first_scan(self, path: bytes) -> bool:
         """Whether the stream's first scan is the only information about a file that the user named."""
-        return not self._since_ns and path in self._first.paths
+        return not self._since_ns and path in self._first_scan.paths
 
     def _start_of_absent(self, path: bytes) -> Position:
         """Returns the start position for a log that the user named and that does not exist now."""
-        if self._skipped is not None or not self._is_since_first_look(path):
-            return blank_at(path, time.time_ns())
-        return self._unseen_logs(set(), set()).start_of(path) or blank_at(path, self._first.time_ns)
+        if self._skipped is not None or not self._has_only_first_scan(path):
+            return absent_log_position(path, time.time_ns())
+        return self._unseen_logs(set(), set()).start_of(path) or absent_log_position(path, self._first_scan.time_ns)
 
     def _unseen_logs(self, keys: set[Key], known_logs: set[bytes]) -> UnseenLogs:
         """Returns a finder for logs that were rotated before the stream had a position in them."""
 
         def is_free(status: FileStatus) -> bool:
-            return self._known.find(status.key) is None and status.key not in self._at_work.renamed
+            return self._known_files.find(status.key) is None and status.key not in self._active.renamed
 
-        heads = {} if self._since_ns else self._first.heads
-        since_ns = self._since_ns or self._first.time_ns
+        heads = {} if self._since_ns else self._first_scan.heads
+        since_ns = self._since_ns or self._first_scan.time_ns
         olddirs = self._rules.olddirs
         return UnseenLogs(since_ns, heads, keys, sorted(known_logs), is_free, olddirs)
 
-    def _new_logs(self, named: list[Place], listed: list[Listed]) -> dict[Place, Position]:
+    def _new_logs(self, named: list[Place], listed: list[ListedFile]) -> dict[Place, Position]:
         """Returns the start positions of logs that were rotated before any of their data was read."""
-        known_files = self._known
-        active = self._at_work
+        known_files = self._known_files
+        active = self._active
         ends = [*[file.position for file in known_files.all()], *known_files.emptied, *known_files.recent]
         tracked_paths = {*active.partitions, *active.ended, *dict(active.renamed.state()), *[end.path for end in ends]}
         keys = {entry.key for entry in listed} | {status.key for _, path in named if (status := status_of(path))}
@@ -367,32 +376,32 @@ class Followed:
             if glob.has_magic(path) and not os.path.lexists(path):
                 logs += [(number, log) for log in unseen.absent(path)]
         logs = [place for place in logs if place[0] < self._inputs_before and place[1] not in tracked_paths]
-        logs += [place for place in named if self._is_since_first_look(place[1]) and place[1] not in tracked_paths]
+        logs += [place for place in named if self._has_only_first_scan(place[1]) and place[1] not in tracked_paths]
         starts = {place: start for place in logs if (start := unseen.start_of(place[1])) is not None}
         return {place: start for place, start in starts.items() if place in named or not is_rotated_name(place[1])}
 
     def _begin_named(self, named: list[Place], log_starts: dict[Place, Position]) -> list[Partition]:
         """Creates and returns partitions for the directly named files that are not being read."""
-        ended = self._at_work.ended
+        ended = self._active.ended
         partitions = list[Partition]()
         for place in named:
-            has_ended = place[1] in ended and ended[place[1]].file != NO_FILE and self._is_last_look
-            if place[1] not in self._at_work.partitions and not has_ended:
+            has_ended = place[1] in ended and ended[place[1]].file != NO_FILE and self._is_last_scan
+            if place[1] not in self._active.partitions and not has_ended:
                 partitions.append(self._add(place, start=log_starts.pop(place, None) or ended.get(place[1])))
         return partitions
 
     def _begin_renamed(self, now_s: float) -> list[Partition]:
         """Creates and returns partitions for the renamed logs that have grown or may still grow."""
         partitions = list[Partition]()
-        for log in self._at_work.renamed.look(self._at_work.partitions, now_s, is_last=self._is_last_look):
+        for log in self._active.renamed.poll(self._active.partitions, now_s, is_last=self._is_last_scan):
             partitions.append(self._add((0, log.origin), start=log.position))
             if log.file is not None and isinstance(lineage := partitions[-1].lineage, Lineage):
                 lineage.handle = log.file.handle
         return partitions
 
-    def _look_at(self, path: bytes) -> Key | None:
+    def _watch_named_file(self, path: bytes) -> Key | None:
         """Watches the directory of a directly named file. Returns the file's key, or None if it does not exist."""
-        self._wake_up.watch_folder(os.path.dirname(path))
+        self._watcher.watch_folder(os.path.dirname(path))
         if self._is_bounded:
             find_inputs((path,))  # raises the same errors as a batch job
         status = status_of(path)
@@ -400,45 +409,57 @@ class Followed:
             raise not_followed(path)
         return None if status is None else status.key
 
-    def _look_into(self, folder: bytes) -> Key:
+    def _watch_directory(self, folder: bytes) -> Key:
         """Watches a directory for new files. Returns its key, or ``(0, 0)`` if it does not exist."""
-        self._wake_up.watch_folder(folder)
+        self._watcher.watch_folder(folder)
         status = status_of(folder or b".")
         return (0, 0) if status is None else status.key
 
-    def _sort_out(
-        self, listed: list[Listed], log_starts: dict[Place, Position], now_s: float, started_ns: int, *, is_first: bool
+    def _begin_listed(
+        self,
+        listed: list[ListedFile],
+        log_starts: dict[Place, Position],
+        now_s: float,
+        started_ns: int,
+        *,
+        is_first: bool,
     ) -> list[Partition]:
         """Creates and returns partitions for the files in directories and patterns that are ready to be read."""
         self._arrivals.check_inodes(listed)
-        vanished_files = self._known.begin_look({entry.key for entry in listed})
-        partitions = self._follow_gone(vanished_files, listed)
-        is_hurried = is_first or self._is_last_look
-        arrivals, unread = self._arrivals.sort_out(listed, self._closed, now_s, is_hurried=is_hurried)
+        vanished_files = self._known_files.begin_scan({entry.key for entry in listed})
+        partitions = self._begin_rotated_away(vanished_files, listed)
+        is_hurried = is_first or self._is_last_scan
+        arrivals, unread = self._arrivals.select_ready(listed, self._closed, now_s, is_hurried=is_hurried)
         self._closed = set()
         latest_ns = max((entry.status.changed_ns for entry in listed), default=0)
-        self._known.end_look({entry.folder for entry in listed}, unread, latest_ns, started_ns)
+        self._known_files.end_scan({entry.folder for entry in listed}, unread, latest_ns, started_ns)
         for arrival in arrivals:
             partitions.append(self._add(*arrival._replace(start=arrival.start or log_starts.get(arrival.place))))
             # The log was not watched before this scan.
             if is_first and isinstance(lineage := partitions[-1].lineage, Lineage):
-                was_there = arrival.start is not None and arrival.start.file.key in self._known.expected
+                was_there = arrival.start is not None and arrival.start.file.key in self._known_files.expected
                 lineage.expects_start = was_there and has_log_name(arrival.place[1])
         for (number, path), start in log_starts.items():
-            if path not in self._at_work.partitions and not os.path.lexists(path):
-                partitions.append(self._add((number, path), self._look_into(os.path.dirname(path)), _NO_KEY, start))
+            if path not in self._active.partitions and not os.path.lexists(path):
+                partitions.append(
+                    self._add((number, path), self._watch_directory(os.path.dirname(path)), _NO_KEY, start)
+                )
         return partitions
 
-    def _follow_gone(self, vanished_files: list[Finished], listed: list[Listed]) -> list[Partition]:
+    def _begin_rotated_away(self, vanished_files: list[Finished], listed: list[ListedFile]) -> list[Partition]:
         """Creates and returns partitions for finished logs that grew and were rotated, leaving their path empty."""
         partitions = list[Partition]()
         listed_paths = {entry.place[1] for entry in listed} if vanished_files else set()
         for file in vanished_files:
-            if file.place is None or file.place[1] in listed_paths or file.place[1] in self._at_work.partitions:
+            if file.place is None or file.place[1] in listed_paths or file.place[1] in self._active.partitions:
                 continue
             path = file.place[1]
             end = file.position
-            if self._known.last_at(path) is not end or not has_log_name(path) or end.file.key in self._at_work.renamed:
+            if (
+                self._known_files.last_at(path) is not end
+                or not has_log_name(path)
+                or end.file.key in self._active.renamed
+            ):
                 continue
             finder = LineageFinder(path, lambda status: True, self._rules.olddirs)
             if not is_rotated_name(path):
@@ -458,10 +479,10 @@ class Followed:
             return self._add((0, os.fsencode(name)))
         for number, path in enumerate(self._paths):
             if name_of(path) == name and not os.path.isdir(path):
-                return self._add((number, path), start=self._at_work.ended.get(path))
+                return self._add((number, path), start=self._active.ended.get(path))
         path = os.fsencode(name)
         number = next((number for number, input_path in enumerate(self._paths) if path.startswith(input_path)), 0)
-        return self._add((number, path), self._look_into(os.path.dirname(path)), _NO_KEY)
+        return self._add((number, path), self._watch_directory(os.path.dirname(path)), _NO_KEY)
 
     def _add(
         self,
@@ -472,12 +493,12 @@ class Followed:
         idle_timer: IdleTimer | None = None,
     ) -> Partition:
         """Creates a partition with its reader, registers it as active, and returns it."""
-        lineage = Lineage(place[1], self._rules, self._at_work, None if folder is None else key, start, idle_timer)
-        lineage.header = self._known.header_of(place[1])
-        if self._is_last_look:
+        lineage = Lineage(place[1], self._rules, self._active, None if folder is None else key, start, idle_timer)
+        lineage.header = self._known_files.header_of(place[1])
+        if self._is_last_scan:
             lineage.finish()
         partition = Partition(lineage, place, folder, key)
-        self._at_work.partitions[place[1]] = partition
+        self._active.partitions[place[1]] = partition
         partition.is_continued = start is not None
         return partition
 

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from mrcore.connectors.files.lineage import End
 
 
-class Growing(Protocol):
+class GrowingFiles(Protocol):
     """A partition made of successive growing files; see :class:`mrcore.connectors.files.lineage.Lineage`."""
 
     name: str

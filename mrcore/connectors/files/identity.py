@@ -21,7 +21,7 @@ from mrcore.storage.filesystem.files import read_error
 HEAD_BYTES = 1024
 """The number of bytes that are checksummed at the start of a file, and before an offset."""
 
-UNSEEN = 0, -1
+NO_CHECKSUM = 0, -1
 """The ``check`` and ``checked`` values of a position whose preceding bytes were never checksummed."""
 
 Key = tuple[int, int]
@@ -69,7 +69,7 @@ class FileId(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return self.inode, self.born_ns or -self.device
 
 
-_NOTHING = xxh3_64_intdigest(b"")
+_EMPTY_CHECKSUM = xxh3_64_intdigest(b"")
 
 
 class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -99,7 +99,7 @@ class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
             self.file,
             self.path,
             0,
-            _NOTHING,
+            _EMPTY_CHECKSUM,
             0,
             self.written_ns,
             number=self.number,
@@ -130,7 +130,7 @@ def status_of(path: bytes) -> FileStatus | None:
 def end_of(path: bytes, status: FileStatus) -> Position:
     """Returns the end position, without checksums, of a file that this run has not read."""
     file = FileId(status.device, status.inode, status.born_ns, 0, 0)
-    return Position(file, path, status.size, *UNSEEN, status.written_ns, True)
+    return Position(file, path, status.size, *NO_CHECKSUM, status.written_ns, True)
 
 
 def name_of(path: bytes) -> str:

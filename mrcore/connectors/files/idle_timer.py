@@ -16,12 +16,12 @@ class IdleTimer:
     """Measures how long the size and the mtime of a file have been unchanged."""
 
     def __init__(self) -> None:
-        self._seen = (-1, 0)
+        self._size_and_mtime = (-1, 0)
         self._since_s = 0.0
 
     def end(self, status: FileStatus) -> None:
         """Marks the file as complete, so that its idle time is infinite until it changes."""
-        self._seen = (status.size, status.written_ns)
+        self._size_and_mtime = (status.size, status.written_ns)
         self._since_s = -math.inf
 
     def seconds(self, status: FileStatus, now_s: float, *, by_age: bool = True) -> float:
@@ -32,8 +32,8 @@ class IdleTimer:
             by_age: whether an old mtime also counts as idle time, in addition to the time observed.
         """
         size_and_mtime = status.size, status.written_ns
-        if size_and_mtime != self._seen or now_s < self._since_s:
-            self._seen = size_and_mtime
+        if size_and_mtime != self._size_and_mtime or now_s < self._since_s:
+            self._size_and_mtime = size_and_mtime
             self._since_s = now_s
         age_s = now_s - status.written_ns / 1e9
         return max(now_s - self._since_s, age_s if by_age and age_s > LONG_AGO_S else 0.0)

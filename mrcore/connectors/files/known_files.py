@@ -65,7 +65,7 @@ class Finished(msgspec.Struct, gc=False):
     changed_ns: int = 0
     is_there: bool = True
 
-    def is_still(self, status: FileStatus) -> bool:
+    def is_unchanged(self, status: FileStatus) -> bool:
         """Whether the file has the same size and mtime as when it was finished."""
         return (self.position.offset, self.position.written_ns) == (status.size, status.written_ns)
 
@@ -113,7 +113,7 @@ class KnownFiles:
         self._logs: dict[Key, None] = {}  # older logs whose ends are also persisted
         self._mark = memory.mark
         self._forgotten_ns = memory.forgotten_ns  # the latest mtime of any finished file that is not persisted
-        self._is_first_look = True
+        self._is_first_scan = True
         self._unread: dict[Place, int] = {}  # the ctime of each file that has not been started
         self._rounds: deque[_Round] = deque()  # at most two; the mark is advancing through the first
 
@@ -148,7 +148,7 @@ class KnownFiles:
             self.rotated.add(finished.position)
         else:
             self._latest[finished.place[1]] = finished.position.file.key
-        self._write_down(finished.position.file.key)
+        self._mark_for_persistence(finished.position.file.key)
 
     def forget(self, end: Position) -> None:
         """Removes a deleted or truncated file, because reading continues from its end position in a copy."""
@@ -158,7 +158,7 @@ class KnownFiles:
             self._last.pop(end.file.key, None)
             self._logs.pop(end.file.key, None)
 
-    def assume(self, file: Finished, *, is_covered: bool) -> None:
+    def mark_as_read(self, file: Finished, *, is_covered: bool) -> None:
         """Adds a file that need not be read, although this run has not read it.
 
         Args:
@@ -168,7 +168,7 @@ class KnownFiles:
         self._put(file)
         self._latest[file.position.path] = file.position.file.key
         if not is_covered:
-            self._write_down(file.position.file.key)
+            self._mark_for_persistence(file.position.file.key)
 
     def retire(self, file: Finished) -> None:
         """Moves a deleted file's record to a unique key, because a new file has reused its inode."""
@@ -177,7 +177,7 @@ class KnownFiles:
         identity = msgspec.structs.replace(end.file, born_ns=max(1, end.written_ns))
         file.position = msgspec.structs.replace(end, file=identity)
         self._files[identity.key] = file
-        self._write_down(identity.key)
+        self._mark_for_persistence(identity.key)
         if end.file.key in self.expected:
             self.expected.add(identity.key)
         if self._latest.get(end.path) == end.file.key:
@@ -189,28 +189,28 @@ class KnownFiles:
 
     def was_begun(self, place: Place, folder: Key, status: FileStatus) -> bool:
         """Whether an earlier run started reading a file. After the first scan has ended, it is always False."""
-        return self._is_first_look and self._mark.covers(place, folder, status.changed_ns)
+        return self._is_first_scan and self._mark.covers(place, folder, status.changed_ns)
 
-    def is_in_doubt(self, place: Place, status: FileStatus, *, is_packed: bool) -> bool:
+    def may_have_been_read(self, place: Place, status: FileStatus, *, is_packed: bool) -> bool:
         """Whether an earlier run may have read a file whose name or owner has changed since.
 
         A compressed file is judged by its mtime, because compression creates a new file but preserves that time.
         """
         created_ns = status.written_ns if is_packed else status.born_ns or status.written_ns
         has_changed = status.changed_ns >= self._mark.listed_before_ns
-        return self._is_first_look and has_changed and created_ns <= self._forgotten_ns and place[0] < self._mark.inputs
+        return self._is_first_scan and has_changed and created_ns <= self._forgotten_ns and place[0] < self._mark.inputs
 
-    def begin_look(self, present: set[Key]) -> list[Finished]:
+    def begin_scan(self, present: set[Key]) -> list[Finished]:
         """Records which files exist, and returns the finished files that have vanished since the last scan."""
         vanished_files = [file for key, file in self._files.items() if file.is_there and key not in present]
         for file in vanished_files:
             file.is_there = False
-            self._write_down(file.position.file.key)  # it may come back soon, renamed or compressed
+            self._mark_for_persistence(file.position.file.key)  # it may come back soon, renamed or compressed
         if len(self._latest) > 2 * len(self._files):
             self._latest = {path: key for path, key in self._latest.items() if key in self._files}
         return vanished_files
 
-    def end_look(self, folders: set[Key], unread: dict[Place, int], latest_ns: int, started_ns: int) -> None:
+    def end_scan(self, folders: set[Key], unread: dict[Place, int], latest_ns: int, started_ns: int) -> None:
         """Records the unread files that a scan found, and advances the high-water mark.
 
         Args:
@@ -224,9 +224,9 @@ class KnownFiles:
         before_ns = min(latest_ns + 1, started_ns - SLACK_NS)
         new_places = sorted(place for place in unread if place not in self._unread)
         self._unread = unread
-        if self._is_first_look:
-            new_places = self._go_on_with_round(new_places, folders)
-            self._is_first_look = False
+        if self._is_first_scan:
+            new_places = self._resume_round(new_places, folders)
+            self._is_first_scan = False
         if len(self._rounds) > 1:
             new_places = sorted([*self._rounds.pop().places, *new_places])
         self._rounds.append(_Round(before_ns, deque(new_places), folders))
@@ -253,13 +253,13 @@ class KnownFiles:
             self.emptied.append(previous.position)  # it may be a different file whose inode was reused
         self._files[file.key] = finished
 
-    def _write_down(self, key: Key) -> None:
+    def _mark_for_persistence(self, key: Key) -> None:
         """Makes a file the newest of the files whose end positions are persisted."""
         self._logs.pop(key, None)
         self._last.pop(key, None)
         self._last[key] = None
 
-    def _go_on_with_round(self, new_places: list[Place], folders: set[Key]) -> list[Place]:
+    def _resume_round(self, new_places: list[Place], folders: set[Key]) -> list[Place]:
         """Requeues the files that the previous run discovered but did not start. Returns the other new files."""
         mark = self._mark
         if mark.through is None:
@@ -284,7 +284,7 @@ class KnownFiles:
             mark.folders = current.folders
             mark.inputs = current.inputs
             self._rounds.popleft()
-        while len(self._last) > LAST_MAX and not self._is_first_look:
+        while len(self._last) > LAST_MAX and not self._is_first_scan:
             key = next(iter(self._last))
             file = self._files[key]
             if not file.is_there or file.place is None:

@@ -38,10 +38,10 @@ _WRITE_S = 0.02  # a write updates a file's mtime before its size
 _ARCHIVE = re.compile(rb"(?i)old|archiv|rotat|backup|prev")
 # If a rotation number is missing, the search is retried, because logrotate renames the files one by one.
 _RENAMING_S = 0.05
-_RENAMING_LOOKS = 10
+_RENAMING_RETRIES = 10
 
 
-class Next(NamedTuple):
+class NextFile(NamedTuple):
     """The result of a search for the next file of a log.
 
     Attributes:
@@ -77,7 +77,7 @@ class LineageFinder:
         self._path = path
         self._is_free = is_free
         self._olddirs = olddirs
-        self._on_doubt = on_skipped_copy
+        self._on_skipped_copy = on_skipped_copy
         self._scheme: tuple[bytes, bytes] | None = None  # the naming scheme of the last rotated file recognized
 
     def find(self, position: Position) -> OpenFile | None:
@@ -106,13 +106,13 @@ class LineageFinder:
             for candidate in sorted(files, key=lambda candidate: candidate.status.written_ns, reverse=is_long):
                 is_later = candidate.status.written_ns // 10**9 >= position.written_ns // 10**9
                 is_short = not candidate.is_packed and candidate.status.size < size_min
-                is_older = _written_by_ns(candidate.status) < position.written_ns
+                is_older = _mtime_upper_bound_ns(candidate.status) < position.written_ns
                 if not is_later or is_short or candidate.is_unfinished or (is_older and (best or not is_long)):
                     continue
                 if (file := open_file(candidate.path)) is None:
                     continue
                 match = compare_open(file, position)
-                if match not in _WHOLE or (best and is_extended_by(file, best[0])):
+                if match not in _FULL_MATCHES or (best and is_extended_by(file, best[0])):
                     file.close()
                     continue
                 if best is not None:
@@ -125,21 +125,21 @@ class LineageFinder:
                 return best
         return None
 
-    def was_emptied(self, position: Position, log: OpenFile) -> bool:
+    def was_truncated(self, position: Position, log: OpenFile) -> bool:
         """Whether the log was copied and truncated since a position, although its bytes up to there match again."""
         status = log.status()
         has_grown = status.size > position.offset > BANNER_BYTES_MAX
         if not 0 < position.written_ns < status.written_ns or has_grown or not position.file.head_bytes:
             return False
-        for files in self._relatives(position):
+        for files in self._rotated_candidates(position):
             files = [
                 rotated
                 for rotated in files
-                if rotated.is_likely and not rotated.is_unfinished and _is_made_of(rotated, status)
+                if rotated.is_likely and not rotated.is_unfinished and _may_be_copy_of(rotated, status)
             ]
-            copies = [rotated for rotated in files if position.written_ns < _written_by_ns(rotated.status)]
+            copies = [rotated for rotated in files if position.written_ns < _mtime_upper_bound_ns(rotated.status)]
             copies = [rotated for rotated in in_order(copies) if rotated.status.written_ns <= status.written_ns]
-            if copies and self._is_free(copies[0].status) and compare(copies[0].path, position) in _WHOLE:
+            if copies and self._is_free(copies[0].status) and compare(copies[0].path, position) in _FULL_MATCHES:
                 return not self._is_copy_of(log, copies)
         return False
 
@@ -158,11 +158,11 @@ class LineageFinder:
                 file.close()
         return live_file
 
-    def find_next(self, last: Position | None) -> Next:
+    def find_next(self, last: Position | None) -> NextFile:
         """Opens the first file that came after the file of ``last``: a rotated file, or else the live log."""
         live_file = open_file(self._path)  # open it first, so that a rotation from now on is detected
         if last is None:
-            return Next(live_file)
+            return NextFile(live_file)
         try:
             successor = self._find_rotated(last, live_file)
         except BaseException:
@@ -183,9 +183,9 @@ class LineageFinder:
         """Whether the file of a position, or a copy, is among the rotated files."""
         return self._successors(position)[0] is not None
 
-    def _find_rotated(self, last: Position, live_file: OpenFile | None) -> Next:
+    def _find_rotated(self, last: Position, live_file: OpenFile | None) -> NextFile:
         """Opens the oldest unread rotated file after ``last``, retrying while a rotation is in progress."""
-        for retries_left in range(_RENAMING_LOOKS, -1, -1):
+        for retries_left in range(_RENAMING_RETRIES, -1, -1):
             previous, files = self._successors(last)
             for index, rotated in enumerate(files):
                 is_missing = previous is not None and _skips_number(previous, rotated)
@@ -203,12 +203,12 @@ class LineageFinder:
                     and self._is_free(rotated.status)
                     and not (live_file and self._is_copy_of(live_file, files[index:]))
                 ):
-                    return Next(file, rotated.path if is_missing else b"")
+                    return NextFile(file, rotated.path if is_missing else b"")
                 file.close()
                 previous = previous and rotated
             else:
                 break
-        return Next(None)
+        return NextFile(None)
 
     def _is_copy_of(self, log: OpenFile, files: Sequence[Rotated]) -> bool:
         """Whether ``files[0]`` only duplicates the start of the live log, which was copied but not truncated.
@@ -217,18 +217,22 @@ class LineageFinder:
         """
         first = files[0]
         if not first.status.size:
-            return _is_made_of(first, log.status())
+            return _may_be_copy_of(first, log.status())
         later = [rotated for rotated in files[1:] if rotated.scheme == first.scheme and rotated.status.size]
         is_copy = all(_is_beginning_of(rotated, log) for rotated in [first, *later])
-        if is_copy and self._on_doubt is not None and log.status().written_ns > _written_by_ns(first.status):
-            self._on_doubt(first.path)
+        if (
+            is_copy
+            and self._on_skipped_copy is not None
+            and log.status().written_ns > _mtime_upper_bound_ns(first.status)
+        ):
+            self._on_skipped_copy(first.path)
         return is_copy
 
     def _successors(self, last: Position) -> tuple[Rotated | None, list[Rotated]]:
         """Returns the rotated file that the file of ``last`` became (or None), and the later files, oldest first."""
         candidates: list[Rotated] = []
         anchor = None
-        for files in self._relatives(last):
+        for files in self._rotated_candidates(last):
             files = [rotated for rotated in files if not rotated.is_unfinished]
             anchor = _anchor_in(files, last)
             candidates = files if anchor is not None else [*candidates, *files]
@@ -236,7 +240,9 @@ class LineageFinder:
                 break
         if anchor is not None:
             self._scheme = anchor.scheme
-        elif (vanished := rotated_file(self._log(last), last.path, _NOWHERE)) is not None and vanished.numbers:
+        elif (
+            vanished := rotated_file(self._log_name(last), last.path, _DELETED_FILE_STATUS)
+        ) is not None and vanished.numbers:
             self._scheme = vanished.scheme
         later = [
             rotated for rotated in candidates if rotated.status.written_ns >= last.written_ns and rotated is not anchor
@@ -258,15 +264,15 @@ class LineageFinder:
             ]
         return anchor, files
 
-    def _log(self, position: Position) -> bytes:
+    def _log_name(self, position: Position) -> bytes:
         """Returns the log's file name. If a link now points to a new dated file, returns the name without the date."""
         live_path = resolved(self._path)
         is_switched = live_path != self._path and live_path != position.path
         return os.path.basename(original_names(live_path)[-1] if is_switched else live_path)
 
-    def _relatives(self, position: Position) -> Iterator[list[Rotated]]:
+    def _rotated_candidates(self, position: Position) -> Iterator[list[Rotated]]:
         """Yields lists of rotated files: first from the expected directories, then from each nearby directory."""
-        log = self._log(position)
+        log = self._log_name(position)
         live_path = resolved(self._path)
         yield [
             rotated
@@ -283,10 +289,10 @@ class LineageFinder:
 
         These are the log's rotated files, and then further rotations of that file in case it was already rotated.
         """
-        yield from self._relatives(position)
+        yield from self._rotated_candidates(position)
         folder, name = os.path.split(position.path)
         for log in dict.fromkeys([name, original_names(name)[-1]]):
-            if log != self._log(position):
+            if log != self._log_name(position):
                 yield rotated_in(folder, log)
 
     def folders(self, position: Position | None = None) -> list[bytes]:
@@ -311,8 +317,9 @@ class LineageFinder:
         return [path for path in candidates if not os.path.lexists(os.path.join(path, name))]
 
 
-_WHOLE = Match.EQUAL, Match.LONGER
-_NOWHERE = FileStatus(0, 0, 0, 0, 0, 0, 0o100000, 0)  # a placeholder for a regular file that no longer exists
+_FULL_MATCHES = Match.EQUAL, Match.LONGER
+# A placeholder for a regular file that no longer exists.
+_DELETED_FILE_STATUS = FileStatus(0, 0, 0, 0, 0, 0, 0o100000, 0)
 
 
 def _open_same(paths: Iterable[bytes], position: Position) -> OpenFile | None:
@@ -320,7 +327,7 @@ def _open_same(paths: Iterable[bytes], position: Position) -> OpenFile | None:
     for path in paths:
         file = open_file(path)
         if file is not None:
-            if file.file.key == position.file.key and file.goes_on(position):
+            if file.file.key == position.file.key and file.can_resume_at(position):
                 return file
             file.close()
     return None
@@ -360,25 +367,25 @@ def _skips_number(previous: Rotated, file: Rotated) -> bool:
 
 def _is_beginning_of(rotated: Rotated, log: OpenFile) -> bool:
     """Whether a file may be a copy of a log that has only been appended to since."""
-    if not _is_made_of(rotated, log.status()):
+    if not _may_be_copy_of(rotated, log.status()):
         return False
     with opened(rotated.path) as file:
         size = 0 if file is None else shared_size(file, log)
     status = log.status()
-    if size != status.size or status.written_ns <= _written_by_ns(rotated.status):
+    if size != status.size or status.written_ns <= _mtime_upper_bound_ns(rotated.status):
         return size > 0
     if time.time() - status.written_ns / 1e9 < _WRITE_S:
         time.sleep(_WRITE_S)
     return size > 0 and log.status().size > size  # a later write without growth means that it was rewritten
 
 
-def _is_made_of(rotated: Rotated, log: FileStatus) -> bool:
+def _may_be_copy_of(rotated: Rotated, log: FileStatus) -> bool:
     """Whether the timestamps allow a file to be a copy of the log. A compressed file has its original's mtime."""
-    is_older = _written_by_ns(rotated.status) < min(log.born_ns, log.written_ns)
+    is_older = _mtime_upper_bound_ns(rotated.status) < min(log.born_ns, log.written_ns)
     return rotated.status.born_ns >= log.born_ns and not is_older
 
 
-def _written_by_ns(status: FileStatus) -> int:
+def _mtime_upper_bound_ns(status: FileStatus) -> int:
     """Returns the latest possible time of a file's last write, since some programs truncate the mtime to seconds."""
     return status.written_ns if status.written_ns % 10**9 else status.written_ns + 10**9 - 1
 

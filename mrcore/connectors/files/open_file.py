@@ -14,7 +14,7 @@ from xxhash import xxh3_64_intdigest
 from mrcore.connectors.files.confinement import check_link
 from mrcore.connectors.files.identity import (
     HEAD_BYTES,
-    UNSEEN,
+    NO_CHECKSUM,
     FileId,
     FileStatus,
     Key,
@@ -23,10 +23,10 @@ from mrcore.connectors.files.identity import (
     resolved,
     status_of,
 )
-from mrcore.formats.codecs.compressed import has_packed_name
+from mrcore.formats.codecs.compressed import has_compressed_suffix
 from mrcore.formats.registry import TRAILERS
 from mrcore.kernels.system.process import file_status
-from mrcore.storage.filesystem.files import open_apart, read_error, reading
+from mrcore.storage.filesystem.files import open_above_stdio, read_error, reading
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -34,9 +34,9 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.connectors.files.descriptors import Descriptors
+    from mrcore.connectors.files.descriptors import DescriptorPool
 
-LOOKS = 3
+REOPEN_ATTEMPTS = 3
 """How many times to search for a file before treating it as deleted, since a search may race with a rename."""
 _ZEROS_BYTES = 256 << 10
 
@@ -49,7 +49,7 @@ def open_file(path: bytes) -> OpenFile | None:
     """
     with reading(path):
         try:
-            fd = open_apart(path, os.O_RDONLY | os.O_NONBLOCK)  # do not block if the path has just become a pipe
+            fd = open_above_stdio(path, os.O_RDONLY | os.O_NONBLOCK)  # do not block if the path has just become a pipe
         except FileNotFoundError:
             return None
     try:
@@ -92,19 +92,19 @@ class OpenFile:
         is_gone: whether it was deleted while its descriptor was released, so that it can no longer be read.
         padding: the number of leading NUL bytes. A writer without ``O_APPEND`` leaves them when its log is truncated.
         identified_ns: its mtime when it was identified.
-        is_behind: whether the last read filled the buffer, which implies unread data.
+        has_unread_data: whether the last read filled the buffer, which implies unread data.
     """
 
     def __init__(self, path: bytes, fd: int) -> None:
         self.path = path
         self.is_gone = False
         self._fd = fd
-        self._descriptors: Descriptors | None = None  # None if the descriptor is not pooled
-        self._rested: FileStatus | None = None  # the status when the descriptor was released
+        self._descriptors: DescriptorPool | None = None  # None if the descriptor is not pooled
+        self._status_at_release: FileStatus | None = None  # the status when the descriptor was released
         if not self.status().is_regular:
             raise not_followed(path)
         self.padding = 0
-        self.is_behind = False
+        self.has_unread_data = False
         self.identify()
 
     def identify(self) -> None:
@@ -115,10 +115,11 @@ class OpenFile:
         self.identified_ns = self.status().written_ns
         self.padding = self._count_padding()
         self.file = self._identify()
-        self._place = self.padding + self.file.head_bytes
-        # The checksums of the bytes before the verified offset, and before the offset last passed to :meth:`reach`.
-        self._before = self._check(self._place)
-        self._seen = self._before
+        self._verified_offset = self.padding + self.file.head_bytes
+        # The checksums of the bytes before the verified offset, and before the offset last passed to
+        # :meth:`record_offset`.
+        self._verified_checksum = self._checksum_before(self._verified_offset)
+        self._last_checksum = self._verified_checksum
 
     @property
     def handle(self) -> bytes:
@@ -144,15 +145,15 @@ class OpenFile:
             self._fd = self._open_again()
         return self._fd
 
-    def share(self, descriptors: Descriptors) -> None:
+    def share(self, descriptors: DescriptorPool) -> None:
         """Adds the file to a pool, which may close its descriptor while other files are read."""
         self._descriptors = descriptors
         descriptors.use(self)
 
-    def rest(self) -> None:
+    def release_descriptor(self) -> None:
         """Closes the descriptor. The next read reopens the file."""
         if not self.is_gone:
-            self._rested = self._status_of(self._fd)
+            self._status_at_release = self._status_of(self._fd)
         self.close()
 
     def close(self) -> None:
@@ -170,8 +171,8 @@ class OpenFile:
     def status(self) -> FileStatus:
         """Returns the status of the file, whatever its name is now."""
         fd = self.fd
-        if self.is_gone and self._rested is not None:
-            return self._rested._replace(links=0)
+        if self.is_gone and self._status_at_release is not None:
+            return self._status_at_release._replace(links=0)
         return self._status_of(fd)
 
     def _status_of(self, fd: int) -> FileStatus:
@@ -186,47 +187,51 @@ class OpenFile:
             count = os.preadv(self.fd, [buffer], offset)
         except OSError as error:
             raise read_error(self.path, error) from error
-        if not self._place or not self._is_sound():  # without a checksum, the bytes could not be found again
+        # Without a checksum, the bytes could not be found again.
+        if not self._verified_offset or not self._checksum_matches():
             return 0
-        self.is_behind = count == len(memoryview(buffer))
+        self.has_unread_data = count == len(memoryview(buffer))
         return count
 
-    def reach(self, offset: int) -> bool:
+    def record_offset(self, offset: int) -> bool:
         """Saves a checksum of the bytes before an offset.
 
         Returns False if the file was truncated since the last call.
         """
-        checksum = self._check(offset)
+        checksum = self._checksum_before(offset)
         if self.is_gone:
             return True
-        if checksum[1] < min(offset, HEAD_BYTES) or not self._is_sound():
+        if checksum[1] < min(offset, HEAD_BYTES) or not self._checksum_matches():
             return False
         if offset >= self.padding + self.file.head_bytes:
             # The file was short when it was identified, so hash more of its first bytes.
             if 0 < self.file.head_bytes < min(HEAD_BYTES, offset - self.padding):
                 file = self._identify()
-                self.file = file if self._is_sound() else self.file
-            self._place = offset
-            self._before = checksum
-        self._seen = checksum
+                self.file = file if self._checksum_matches() else self.file
+            self._verified_offset = offset
+            self._verified_checksum = checksum
+        self._last_checksum = checksum
         return True
 
     def reached(self) -> Position:
         """Returns the last position whose checksum was saved, without accessing the file."""
-        return Position(self.file, self.path, self._place, *self._before, 0)
+        return Position(self.file, self.path, self._verified_offset, *self._verified_checksum, 0)
 
     def position(self, offset: int, *, is_complete: bool = False) -> Position:
         """Returns the position at an offset. It has no checksum if the file was truncated or is gone."""
-        checksum = UNSEEN
-        if self.reach(offset) and not self.is_gone:
-            checksum = self._seen
+        checksum = NO_CHECKSUM
+        if self.record_offset(offset) and not self.is_gone:
+            checksum = self._last_checksum
         return Position(self.file, self.path, offset, *checksum, self.status().written_ns, is_complete)
 
-    def has(self, position: Position) -> bool:
+    def matches_position(self, position: Position) -> bool:
         """Whether this file matches both checksums of a position: its first bytes, and the bytes before the offset."""
-        return self.begins_as(position.file) and self._check(position.offset) == (position.check, position.checked)
+        return self.has_same_head(position.file) and self._checksum_before(position.offset) == (
+            position.check,
+            position.checked,
+        )
 
-    def begins_as(self, file: FileId) -> bool:
+    def has_same_head(self, file: FileId) -> bool:
         """Whether this file starts with the same bytes as ``file``.
 
         Checksums from release 0.9.0 include NUL padding.
@@ -234,15 +239,15 @@ class OpenFile:
         heads = [self._read(file.head_bytes, offset) for offset in dict.fromkeys([self.padding, 0])]
         return any((xxh3_64_intdigest(head), len(head)) == (file.head, file.head_bytes) for head in heads)
 
-    def goes_on(self, position: Position) -> bool:
+    def can_resume_at(self, position: Position) -> bool:
         """Whether reading can resume at a position that was taken in this file.
 
         If the position is the end of a complete file and has no checksum, a line must end there.
         """
         if position.is_complete and position.checked < 0:
-            is_whole = has_packed_name(self.path) or self.seems_whole(position.offset)
+            is_whole = has_compressed_suffix(self.path) or self.seems_whole(position.offset)
             return position.offset <= self.status().size and is_whole
-        return self.has(position)
+        return self.matches_position(position)
 
     def has_more(self, offset: int, status: FileStatus) -> bool:
         """Whether the file has data after an offset."""
@@ -258,15 +263,15 @@ class OpenFile:
 
     def _open_again(self) -> int:
         """Reopens the file, even if renamed, and returns the descriptor; or opens ``/dev/null`` if the file is gone."""
-        for attempt in range(LOOKS):
+        for attempt in range(REOPEN_ATTEMPTS):
             for path in names_of(self.file.key, os.path.dirname(self.path)) if attempt else [self.path]:
                 with reading(path), contextlib.suppress(FileNotFoundError):
-                    fd = open_apart(path, os.O_RDONLY | os.O_NONBLOCK)
+                    fd = open_above_stdio(path, os.O_RDONLY | os.O_NONBLOCK)
                     if self._status_of(fd).key == self.file.key:
                         return fd
                     os.close(fd)
         self.is_gone = True
-        return open_apart(os.devnull, os.O_RDONLY)
+        return open_above_stdio(os.devnull, os.O_RDONLY)
 
     def _identify(self) -> FileId:
         """Returns the identity of the file, with a checksum of its first bytes after any NUL padding."""
@@ -292,11 +297,11 @@ class OpenFile:
                 return offset + len(piece) - len(piece.lstrip(b"\0"))
             offset += len(piece)
 
-    def _is_sound(self) -> bool:
+    def _checksum_matches(self) -> bool:
         """Whether the saved checksum still matches the file. A mismatch means that it was truncated or overwritten."""
-        return self._check(self._place) == self._before
+        return self._checksum_before(self._verified_offset) == self._verified_checksum
 
-    def _check(self, offset: int) -> tuple[int, int]:
+    def _checksum_before(self, offset: int) -> tuple[int, int]:
         """Returns the checksum of up to ``HEAD_BYTES`` bytes before an offset, and the number of bytes hashed."""
         size = min(offset, HEAD_BYTES)
         data = self._read(size, offset - size)

@@ -23,7 +23,7 @@ def remounted(position: Position) -> Position:
     file = position.file
     status = status_of(position.path)
     if status is None and not file.born_ns:
-        status = _status_beside(position)
+        status = _status_after_rename(position)
     if status is None or status.device == file.device or not file.inode:
         return position
     file = msgspec.structs.replace(file, device=status.device)
@@ -41,7 +41,7 @@ def remounted_key(key: Key, path: bytes) -> Key:
     return key if status is None else (key[0], -status.device)
 
 
-def _status_beside(position: Position) -> FileStatus | None:
+def _status_after_rename(position: Position) -> FileStatus | None:
     """Returns the status of a position's renamed file, or else of its directory, whose device number may differ."""
     folder = os.path.dirname(position.path) or b"."
     status = status_of(folder)
@@ -56,4 +56,4 @@ def _is_same(position: Position, status: FileStatus) -> bool:
     if (status.size, status.written_ns) == (position.offset, position.written_ns):
         return True
     with opened(position.path) as file:
-        return file is not None and position.file.head_bytes > 0 and file.has(position)
+        return file is not None and position.file.head_bytes > 0 and file.matches_position(position)

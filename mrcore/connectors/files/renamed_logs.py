@@ -14,16 +14,16 @@ from mrcore.connectors.files.identity import FileStatus, Key, Position
 from mrcore.connectors.files.idle_timer import LONG_AGO_S
 from mrcore.connectors.files.lineage_finder import LineageFinder
 from mrcore.connectors.files.open_file import OpenFile, open_file
-from mrcore.connectors.files.writers import Writer, Writers
+from mrcore.connectors.files.writers import Writer, WriterDetector
 from mrcore.errors import InputError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Sequence
 
-    from mrcore.connectors.files.descriptors import Descriptors
+    from mrcore.connectors.files.descriptors import DescriptorPool
 
-KEPT = {Writer.NONE: 1, Writer.UNKNOWN: 8}
+WATCHED_FILES_MAX = {Writer.NONE: 1, Writer.UNKNOWN: 8}
 """How many renamed files of one log are watched, by writer status. Files open for writing are always watched."""
 _NAME = re.compile(rb"(?s)(.*) \(rotated, inode \d+\)")
 
@@ -54,15 +54,15 @@ class RenamedLogs:
     """Keeps renamed logs open, so that late writes can be read even after compression has deleted the files.
 
     Attributes:
-        has_news: whether a file that still has a writer was added since the last scan.
+        needs_scan: whether a file that still has a writer was added since the last scan.
     """
 
-    def __init__(self, writers: Writers, descriptors: Descriptors, olddirs: Sequence[bytes]) -> None:
+    def __init__(self, writers: WriterDetector, descriptors: DescriptorPool, olddirs: Sequence[bytes]) -> None:
         self._writers = writers
         self._descriptors = descriptors
         self._olddirs = olddirs
         self._logs: dict[Key, Renamed] = {}  # the oldest first
-        self.has_news = False
+        self.needs_scan = False
 
     def __contains__(self, key: Key) -> bool:
         return key in self._logs
@@ -76,7 +76,7 @@ class RenamedLogs:
         if position.file.key not in self._logs:
             origin = b"%b (rotated, inode %d)" % (log, position.file.inode)
             self._logs[position.file.key] = Renamed(origin, position, self._open(log, position, handle))
-            self.has_news |= not position.is_complete
+            self.needs_scan |= not position.is_complete
 
     def advance(self, position: Position) -> Position:
         """Records how far a file was read, and returns its furthest position. A replay may report them out of order."""
@@ -105,11 +105,11 @@ class RenamedLogs:
         if (renamed := self._logs.pop(key, None)) is not None and renamed.file is not None:
             renamed.file.close()
 
-    def look(self, active_origins: Container[bytes], now_s: float, *, is_last: bool) -> list[Renamed]:
+    def poll(self, active_origins: Container[bytes], now_s: float, *, is_last: bool) -> list[Renamed]:
         """Returns the renamed files that need a new partition, and stops watching files that will not grow again."""
         to_read = list[Renamed]()
         count_by_log = dict[bytes | None, int]()
-        self.has_news = False
+        self.needs_scan = False
         for key, renamed in reversed(list(self._logs.items())):
             rank = count_by_log.get(log_of(renamed.origin), 0) + 1
             count_by_log[log_of(renamed.origin)] = rank
@@ -129,7 +129,9 @@ class RenamedLogs:
             ):
                 to_read.append(renamed)
                 renamed.seen = file_state
-            elif status.size < renamed.position.offset or (is_closed and (not status.links or rank > KEPT[writer])):
+            elif status.size < renamed.position.offset or (
+                is_closed and (not status.links or rank > WATCHED_FILES_MAX[writer])
+            ):
                 self.forget(key)
             elif is_closed and not has_more:
                 renamed.position = msgspec.structs.replace(renamed.position, is_complete=True)

@@ -12,7 +12,7 @@ import msgspec
 
 from mrcore.connectors.files.copies import Match, compare
 from mrcore.connectors.files.identity import FileStatus, Key, Position, end_of, status_of
-from mrcore.formats.codecs.compressed import has_packed_name
+from mrcore.formats.codecs.compressed import has_compressed_suffix
 from mrcore.storage.filesystem.files import reading
 
 TYPE_CHECKING = False
@@ -57,18 +57,18 @@ class RotatedFiles:
 def _find(ends: Iterable[Position]) -> dict[Key, Position]:
     """Returns, by file key, the end positions whose files still exist, updated to their current paths."""
     existing: dict[Key, Position] = {}
-    folders: dict[bytes, _Folder] = {}
+    folders: dict[bytes, _DirectoryListing] = {}
     for end in ends:
         path = os.path.dirname(end.path)
         if path not in folders:
-            folders[path] = _Folder(path)
+            folders[path] = _DirectoryListing(path)
         current_end = folders[path].find(end)
         if current_end is not None:
             existing[current_end.file.key] = current_end
     return existing
 
 
-class _Folder:
+class _DirectoryListing:
     """A snapshot of the files in a directory."""
 
     def __init__(self, path: bytes) -> None:
@@ -82,7 +82,7 @@ class _Folder:
         self._files = {status.key: (path, status) for path, status in statuses}
         self._packed: dict[int, list[tuple[bytes, FileStatus]]] = {}  # compressed files, by mtime in seconds
         for path, status in statuses:
-            if has_packed_name(path):
+            if has_compressed_suffix(path):
                 self._packed.setdefault(status.written_ns // _SECOND_NS, []).append((path, status))
 
     def find(self, end: Position) -> Position | None:

@@ -16,8 +16,8 @@ from typing import NamedTuple
 
 from mrcore.connectors.files.identity import FileStatus, status_of
 from mrcore.errors import InputError
-from mrcore.formats.codecs.compressed import HEAD_BYTES, UNICODE, has_packed_name, packing_of
-from mrcore.storage.filesystem.files import open_apart, reading
+from mrcore.formats.codecs.compressed import HEAD_BYTES, UNICODE, has_compressed_suffix, packing_of
+from mrcore.storage.filesystem.files import open_above_stdio, reading
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -78,7 +78,7 @@ def original_names(path: bytes) -> tuple[bytes, ...]:
 
     The second path is omitted if the name has no standard number or date.
     """
-    if has_packed_name(path):
+    if has_compressed_suffix(path):
         path = os.path.splitext(path)[0]
     folder, name = os.path.split(path)
     for pattern in (_ADDED, _INSERTED):
@@ -90,7 +90,7 @@ def original_names(path: bytes) -> tuple[bytes, ...]:
 
 def is_rotated_name(path: bytes) -> bool:
     """Whether a path names a rotated log, so that the next file at that path does not continue the current file."""
-    if has_packed_name(path):
+    if has_compressed_suffix(path):
         return True
     names = original_names(path)
     return len(names) > 1 and has_log_name(path) and (_ADDED.search(path) is not None or os.path.lexists(names[1]))
@@ -151,10 +151,10 @@ def rotated_file(log: bytes, path: bytes, status: FileStatus | None = None) -> R
 
 def is_compressed(path: bytes) -> bool:
     """Whether a file is compressed, by its name or its first bytes: ``compressext`` may be anything."""
-    if has_packed_name(path):
+    if has_compressed_suffix(path):
         return True
     try:
-        fd = open_apart(path, os.O_RDONLY | os.O_NONBLOCK)
+        fd = open_above_stdio(path, os.O_RDONLY | os.O_NONBLOCK)
     except OSError:
         return False
     try:

@@ -50,7 +50,7 @@ def first_look(paths: Sequence[bytes], stored: bytes, *, has_read: bool) -> byte
     Raises:
         CorruptionError: the stored scan is corrupt.
     """
-    if stored and (has_read or decode_look(stored).paths == tuple(paths)):
+    if stored and (has_read or decode_first_scan(stored).paths == tuple(paths)):
         return stored
     scan = FirstLook(tuple(paths), time.time_ns())
     for log in () if has_read else [log for path in paths for log in _logs_of(path)]:
@@ -60,7 +60,7 @@ def first_look(paths: Sequence[bytes], stored: bytes, *, has_read: bool) -> byte
     return msgspec.msgpack.encode(scan)
 
 
-def decode_look(stored: bytes) -> FirstLook:
+def decode_first_scan(stored: bytes) -> FirstLook:
     """Decodes the record of a stream's first scan, as returned by :func:`first_look`.
 
     Raises:
@@ -72,7 +72,7 @@ def decode_look(stored: bytes) -> FirstLook:
         raise CorruptionError(f"the state file first-look is damaged: {error}: delete it") from error
 
 
-def blank_at(path: bytes, time_ns: int) -> Position:
+def absent_log_position(path: bytes, time_ns: int) -> Position:
     """Returns a position which records that a log did not exist at the given time."""
     return Position(NO_FILE, path, 0, 0, 0, time_ns, True)
 
@@ -120,7 +120,7 @@ class UnseenLogs:
             folders = [*finder.folders(), *finder.nearby()]
             self._near[folder] = [path for directory in folders for path in self._recent_in(directory)]
         stem = stem_of(os.path.basename(log))
-        absent_position = blank_at(log, self._since_ns)
+        absent_position = absent_log_position(log, self._since_ns)
         same_stem = [path for path in self._near[folder] if os.path.basename(path).startswith(stem)]
         is_possible = os.path.islink(log) or any(not self._has_owner(path, folder, len(stem)) for path in same_stem)
         return absent_position if is_possible and finder.has_more(absent_position) else None
@@ -147,7 +147,7 @@ class UnseenLogs:
     def _has_moved(self, finder: LineageFinder, head: Position) -> bool:
         """Whether a log's content from the first scan is now in a rotated file that no other partition reads."""
         file = finder.find(head)
-        if file is not None and file.path == head.path and finder.was_emptied(head, file):
+        if file is not None and file.path == head.path and finder.was_truncated(head, file):
             file.close()
             file = None
         if file is None and (copy := finder.find_copy(head)) is not None:

@@ -23,11 +23,11 @@ _READ_BYTES = 64 << 10
 _READS_MAX = 64
 
 
-class WakeUp:
+class InotifyWatcher:
     """Watches directories for new files, and open files for writes.
 
     Attributes:
-        fd: readable from an event until :meth:`take` is called; -1 if inotify is unavailable.
+        fd: readable from an event until :meth:`read_events` is called; -1 if inotify is unavailable.
     """
 
     def __init__(self) -> None:
@@ -60,7 +60,7 @@ class WakeUp:
             self._closed.pop(watch, None)
             remove_watch(self.fd, watch)
 
-    def take(self) -> tuple[set[bytes], bool]:
+    def read_events(self) -> tuple[set[bytes], bool]:
         """Consumes the pending inotify events.
 
         Returns:

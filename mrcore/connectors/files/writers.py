@@ -38,7 +38,7 @@ class Writer(enum.Enum):
     UNKNOWN = "the system does not tell"
 
 
-class Writers:
+class WriterDetector:
     """Detects whether files are open for writing, and caches the results of the slow checks."""
 
     def __init__(self) -> None:

@@ -97,7 +97,7 @@ class AvroDecoder:
         try:
             read = self.parsed(schema_id, registered)[1]
         except BadRecordError as error:
-            read = _refusing(str(error))
+            read = _failing_reader(str(error))
         if len(self._readers) >= CACHED_SCHEMAS:
             del self._readers[next(iter(self._readers))]
         self._readers[message[:HEADER_BYTES]] = read
@@ -121,14 +121,14 @@ class AvroDecoder:
         _fastavro()  # outside the try block: a missing package does not make the message malformed
         try:
             schema = AvroSchema(registered.schema, referenced)
-            return schema, self._resolving(schema_id, schema)
+            return schema, self._build_resolving_reader(schema_id, schema)
         except MemoryError:
             raise
         except Exception as error:
             reason = shown(f"{type(error).__name__}: {error}"[:200])
             raise BadRecordError(f"a message whose schema {schema_id} is invalid ({reason})") from None
 
-    def _resolving(self, schema_id: int, schema: AvroSchema) -> Read:
+    def _build_resolving_reader(self, schema_id: int, schema: AvroSchema) -> Read:
         """Returns a function that decodes messages with a writer's schema, and reports the columns that they lack."""
         types = self._types
         promoted = {name for name, kind in schema.columns() if {kind, types.get(name)} == {"string", "binary"}}
@@ -172,7 +172,7 @@ class AvroDecoder:
         )
 
 
-def _refusing(reason: str) -> Read:
+def _failing_reader(reason: str) -> Read:
     """Returns a decoding function that raises BadRecordError with ``reason`` for every message."""
 
     def refuse(message: bytes) -> dict[str, Any]:

@@ -41,7 +41,7 @@ _KINDS_OF_DEFAULTS = {
     list: ("array",),
     dict: ("map", "record"),
 }
-_READ = "*"
+_INSIDE_READ_COLUMN = "*"
 """The path of any value nested inside a column that is read. A value that is not read has the path None."""
 
 
@@ -66,15 +66,15 @@ class Resolution:
         self.filled = set[str]()
         self.nulls = set[str]() if writer.is_record else {name.partition(".")[0] for name in columns} - {VALUE}
         roots = [(reader, reader.root) for reader in readers]
-        writer.root = self._type(writer.root, roots, "" if writer.is_record else _READ)
+        writer.root = self._resolve_type(writer.root, roots, "" if writer.is_record else _INSIDE_READ_COLUMN)
 
-    def _type(self, writer_type: Any, readers: Readers, path: str | None) -> Any:
+    def _resolve_type(self, writer_type: Any, readers: Readers, path: str | None) -> Any:
         """Returns a type of the writer's schema, resolved against the corresponding types of the reader's schemas.
 
         ``path`` is the prefix of the column names inside the value, or None if the value is not read.
         """
         if isinstance(writer_type, list):
-            return [self._type(branch, readers, path) for branch in writer_type]
+            return [self._resolve_type(branch, readers, path) for branch in writer_type]
         (node,) = self._writer.branches(writer_type)
         kind = node["type"]
         matches = [
@@ -84,7 +84,10 @@ class Resolution:
             return refused(f"a value of type {node.get('name', kind)} where reader_schema= has another type")
         if kind in CHILD:
             children = [(schema, match[CHILD[kind]]) for schema, match in matches]
-            return {"type": kind, CHILD[kind]: self._type(node[CHILD[kind]], children, path and _READ)}
+            return {
+                "type": kind,
+                CHILD[kind]: self._resolve_type(node[CHILD[kind]], children, path and _INSIDE_READ_COLUMN),
+            }
         if kind != "record" and not self._is_stated:
             return writer_type
         if "name" not in node:
@@ -92,11 +95,11 @@ class Resolution:
         key = (node["name"], path, *[id(match) for _, match in matches])
         if key not in self._names:
             self._names[key] = f"resolved {len(self._names)}"
-            resolved = self._record(node, matches, path) if kind == "record" else _promoted(node, matches[0][1])
+            resolved = self._resolve_record(node, matches, path) if kind == "record" else _promoted(node, matches[0][1])
             self._writer.definitions[self._names[key]] = resolved | {"name": self._names[key]}
         return self._names[key]
 
-    def _record(self, node: Node, matches: Readers, path: str | None) -> Node:
+    def _resolve_record(self, node: Node, matches: Readers, path: str | None) -> Node:
         """Returns a writer's record type, resolved against the matching records of the reader's schemas.
 
         If a required field has neither a value nor a default, the returned type rejects every message.
@@ -135,7 +138,7 @@ class Resolution:
             if names := [name for name in sources if sources[name] == source]:
                 types = [(schema, version["type"]) for name in names for schema, version in reader_fields.get(name, ())]
                 writer_fields[source] = field | {
-                    "type": self._type(field["type"], types, self._path_of(path, names[0]))
+                    "type": self._resolve_type(field["type"], types, self._path_of(path, names[0]))
                 }
         resolved = node | {"fields": list(writer_fields.values())}
         if sources == {name: name for name in writer_fields}:
@@ -152,14 +155,14 @@ class Resolution:
     def _path_of(self, path: str | None, name: str) -> str | None:
         """Returns the prefix of the column names inside a field, given the prefix of its record.
 
-        Returns ``_READ`` if the field is read as a whole, and None if it is not read.
+        Returns ``_INSIDE_READ_COLUMN`` if the field is read as a whole, and None if it is not read.
         """
-        if path in (None, _READ):
+        if path in (None, _INSIDE_READ_COLUMN):
             return path
         inner = f"{path}{name}."
         if any(column.startswith(inner) for column in self._columns):
             return inner
-        return _READ if any(inner.startswith(f"{column}.") for column in self._columns) else None
+        return _INSIDE_READ_COLUMN if any(inner.startswith(f"{column}.") for column in self._columns) else None
 
 
 def check_stated(reader: AvroSchema) -> None:

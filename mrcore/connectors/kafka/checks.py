@@ -25,7 +25,7 @@ TRANSACTIONAL_ID = "mrcore-doctor"
 RETENTION_MIN_MS = 86_400_000
 COMPACTION_LAG_MIN_MS = 3_600_000
 _DEFAULT_PORT = 9092
-_OF_SETTINGS = (AuthenticationError, Unavailable)
+_SETTINGS_ERRORS = (AuthenticationError, Unavailable)
 
 
 class BrokerFinding(NamedTuple):
@@ -55,9 +55,11 @@ def check_brokers(brokers: Brokers, topic: str = "") -> Iterator[BrokerFinding]:
         # The client may have switched to an advertised address before sending the request. Then the error names that
         # broker.
         if failures := _unreachable(re.findall(r"([^\s/]+:\d+)/\d+: ", str(error))):
-            yield from _of_advertised(failures)
+            yield from _advertised_address_errors(failures)
             return
-        remedy = "; such settings go into the file given with --kafka-config" if isinstance(error, _OF_SETTINGS) else ""
+        remedy = (
+            "; such settings go into the file given with --kafka-config" if isinstance(error, _SETTINGS_ERRORS) else ""
+        )
         yield BrokerFinding("error", "login", f"{error}{remedy}")
         return
     yield BrokerFinding("ok", "login", f"cluster {cluster.cluster_id} has {_counted(len(cluster.brokers), 'broker')}")
@@ -66,7 +68,7 @@ def check_brokers(brokers: Brokers, topic: str = "") -> Iterator[BrokerFinding]:
         for broker in cluster.brokers.values()
     ]
     if failures := _unreachable(advertised):
-        yield from _of_advertised(failures)
+        yield from _advertised_address_errors(failures)
         return
     yield BrokerFinding("ok", "advertised addresses", ", ".join(advertised))
     if topic:
@@ -78,7 +80,7 @@ def check_brokers(brokers: Brokers, topic: str = "") -> Iterator[BrokerFinding]:
     yield from _guarded("transactions", "warning", lambda: _check_transactions(brokers, admin, list(cluster.brokers)))
 
 
-def _of_advertised(failures: dict[str, str]) -> list[BrokerFinding]:
+def _advertised_address_errors(failures: dict[str, str]) -> list[BrokerFinding]:
     """Returns an error finding for each advertised broker address that is unreachable."""
     remedy = (
         "clients connect to the addresses that brokers advertise: correct advertised.listeners, or DNS and firewall"

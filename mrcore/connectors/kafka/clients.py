@@ -189,7 +189,7 @@ class Client:
         except (self.kafka.KafkaException, TypeError, ValueError) as error:
             text = error.args[0].str() if isinstance(error, self.kafka.KafkaException) else str(error)
             raise UsageError(
-                f"invalid Kafka settings: {self._cleaned(text)}: see librdkafka's list of configuration properties"
+                f"invalid Kafka settings: {self._redact(text)}: see librdkafka's list of configuration properties"
             ) from None
 
     @contextlib.contextmanager
@@ -208,7 +208,7 @@ class Client:
             what: the operation that failed, such as ``reading topic clicks``.
         """
         place = f"Kafka at {self.address}, {what}"
-        text = self._cleaned(error.str())
+        text = self._redact(error.str())
         if refusal := self._missing_acl(error, place):
             return refusal
         if error.name() not in (*_TRANSIENT, "_AUTHENTICATION", "_SSL") and not error.retriable():
@@ -218,7 +218,7 @@ class Client:
         cause = self._failures[-1] if self._failures else error
         if refusal := self._missing_acl(cause, place):
             return refusal
-        text = self._cleaned(cause.str())
+        text = self._redact(cause.str())
         if cause.name() == "_AUTHENTICATION" and "disconnected" not in text.lower():
             return AuthenticationError(f"login refused: {place}: {text}: check the settings sasl.*")
         if cause.name() == "_SSL" and "certificate" in text:
@@ -237,7 +237,7 @@ class Client:
                 return AuthenticationError(f"not authorized: {place}: an ACL is missing: grant this user {grant}")
         return None
 
-    def _cleaned(self, text: str) -> str:
+    def _redact(self, text: str) -> str:
         """Returns an error text with secrets masked and librdkafka's connection timing removed."""
         for secret in self._secrets:
             text = text.replace(secret, "***")

@@ -244,7 +244,7 @@ def value_of(encode: Callable[[Any], Payload] | None, element: Any) -> bytes | N
     """Returns the value of an element's message; without ``encode``, the element must be text."""
     value = element if encode is None else encode(element)
     if not isinstance(value, _PAYLOAD_TYPES):
-        raise _no_payload(value, is_encoded=encode is not None)
+        raise _invalid_payload_error(value, is_encoded=encode is not None)
     return value.encode() if isinstance(value, str) else value
 
 
@@ -326,7 +326,7 @@ def _varint_size(number: int) -> int:
     return number.bit_length() // 7 + 1  # in zigzag encoding, which takes a bit for the sign
 
 
-def _no_payload(value: object, *, is_encoded: bool) -> UsageError:
+def _invalid_payload_error(value: object, *, is_encoded: bool) -> UsageError:
     """Returns the error for a message value that is not bytes, a str or None."""
     actual = f"{type(value).__name__}: {value!r:.80}"
     if is_encoded:

@@ -37,11 +37,11 @@ OBJECT_BYTES = 48
 METADATA_BYTES = 150
 BATCH_BYTES = 400
 """Python's memory overhead for a value or an offset in a list, for the metadata of a message, and for a batch."""
-ASK_S = 0.2
+END_REQUEST_INTERVAL_S = 0.2
 FRESH_S = 1.0
 """How often the end offsets of partitions are requested, and how long a response stays valid."""
-ASK_PARTITION_S = 0.012
-ASK_MAX_S = 0.75
+END_REQUEST_INTERVAL_PER_PARTITION_S = 0.012
+END_REQUEST_INTERVAL_MAX_S = 0.75
 """A request takes 0.1 ms per partition, so with many partitions the interval grows while they are all idle."""
 SILENT_S = 1.0
 """After this many seconds without a message, a background thread waits for the next message."""
@@ -115,13 +115,13 @@ class KafkaReader(SourceReader):
         self._consumer = source.brokers.open("Consumer", defaults, CONSUMER_SETTINGS)
         self._admin = source.brokers.open("AdminClient", {}, {})
         self._partitions: dict[str, _Partition] = {}
-        self._room = memory // 2
+        self._buffer_capacity = memory // 2
         self._ahead_bytes = 4 * fetch_bytes  # a single response may bring half as much
-        self._size = 0
+        self._buffered_bytes = 0
         self._reads = 0
-        self._asked: dict[str, Any] = {}  # futures of high watermarks
-        self._asked_s = -math.inf
-        self._ask_s = ASK_S
+        self._end_requests: dict[str, Any] = {}  # futures of high watermarks
+        self._requested_s = -math.inf
+        self._request_interval_s = END_REQUEST_INTERVAL_S
         self._failing_s = math.inf  # when these requests started failing
         self._consumed_s = time.monotonic()  # when the consumer last delivered a message or an event
         self._poll: BlockingPoll | None = None
@@ -132,8 +132,8 @@ class KafkaReader(SourceReader):
             self._consume(ends_poll=True)
         if (previous := self._partitions.get(partition)) is not None:
             self._stop_fetching(previous)
-            self._size -= previous.size
-        self._asked.pop(partition, None)
+            self._buffered_bytes -= previous.size
+        self._end_requests.pop(partition, None)
         self._partitions[partition] = _Partition(partition, offset)
         self._fetch(self._partitions[partition])
 
@@ -158,14 +158,14 @@ class KafkaReader(SourceReader):
             return ReadStatus.OUT_OF_RANGE
         if not state.waiting and not state.is_fetched:
             self._fetch(state)
-        while state.is_fetched and state.size < READ_BYTES and self._has_room(state):
+        while state.is_fetched and state.size < READ_BYTES and self._may_consume_for(state):
             if not self._consume() or state.is_caught_up:
                 break
         if state.waiting:
-            return self._take(state)
+            return self._pop_buffered(state)
         self._confirm_ends()
         is_at_end = state.next_offset == state.end or (state.next_offset > state.end and state.is_caught_up)
-        is_fresh = self.confirmation_age(partition) <= FRESH_S + self._ask_s - ASK_S
+        is_fresh = self.confirmation_age(partition) <= FRESH_S + self._request_interval_s - END_REQUEST_INTERVAL_S
         return ReadStatus.AT_END if is_at_end and is_fresh else ReadStatus.PENDING
 
     def has_changed(self) -> bool:
@@ -174,14 +174,14 @@ class KafkaReader(SourceReader):
         If the consumer has been idle, this also starts a background thread that waits for its next message.
         """
         try:
-            if not self._size:
+            if not self._buffered_bytes:
                 self._consume()
         except Unavailable:
             return True
         self._confirm_ends()
-        has_changed = self._has_changed or time.monotonic() - self._asked_s > FRESH_S - ASK_S
+        has_changed = self._has_changed or time.monotonic() - self._requested_s > FRESH_S - END_REQUEST_INTERVAL_S
         self._has_changed = False
-        if has_changed or self._size or self._failing_s < math.inf:
+        if has_changed or self._buffered_bytes or self._failing_s < math.inf:
             return True
         is_silent = self._poll is None and time.monotonic() - self._consumed_s >= SILENT_S
         if is_silent and all(partition.is_fetched for partition in self._partitions.values()):
@@ -206,22 +206,22 @@ class KafkaReader(SourceReader):
 
     # ---- buffers
 
-    def _has_room(self, partition: _Partition) -> bool:
+    def _may_consume_for(self, partition: _Partition) -> bool:
         """Whether to consume more messages for a partition. If the buffers are full, it may stop fetching others."""
-        if self._size < self._room:
+        if self._buffered_bytes < self._buffer_capacity:
             return True
         if partition.waiting:
             return False
         is_stuck = partition.blocked_at == self._reads  # the other partitions are not being read, as in a replay
         partition.blocked_at = self._reads
-        share = self._room // len(self._partitions)
+        share = self._buffer_capacity // len(self._partitions)
         for other in self._partitions.values():
             if other.size >= (share if is_stuck else max(1.5 * share, self._ahead_bytes)):
                 self._stop_fetching(other)
         active_bytes = sum([other.size for other in self._partitions.values() if other.is_fetched])
-        return is_stuck or active_bytes < self._room // 2
+        return is_stuck or active_bytes < self._buffer_capacity // 2
 
-    def _take(self, partition: _Partition) -> Messages:
+    def _pop_buffered(self, partition: _Partition) -> Messages:
         """Removes up to about ``READ_BYTES`` of messages from a partition's buffer, and returns them as one batch."""
         batches = []
         size = 0
@@ -230,7 +230,7 @@ class KafkaReader(SourceReader):
             batches.append(messages)
             size += batch_size
         partition.size -= size
-        self._size -= size
+        self._buffered_bytes -= size
         self._reads += 1
         return _joined(batches)._replace(is_last=partition.is_caught_up and not partition.waiting)
 
@@ -256,7 +256,7 @@ class KafkaReader(SourceReader):
             if values:
                 self._add(consumed if len(values) == len(consumed) else consumed[start : start + len(values)], values)
             else:
-                self._take_event(consumed[start])
+                self._handle_event(consumed[start])
             start += len(values) or 1
         return len(consumed) == CONSUME_MESSAGES or poll is not None
 
@@ -281,11 +281,11 @@ class KafkaReader(SourceReader):
                 size += sum(map(len, filter(None, column))) + OBJECT_BYTES * len(values)
         partition.waiting.append((Messages(stored_values, offsets, end, metadata), size))
         partition.size += size
-        self._size += size
+        self._buffered_bytes += size
         partition.next_offset = end
         partition.is_caught_up = False
 
-    def _take_event(self, event: Any) -> None:
+    def _handle_event(self, event: Any) -> None:
         """Handles a consumer event: the end of a partition, an offset out of range, or an error."""
         error = event.error()
         partition = self._partitions.get(f"{event.topic()}/{event.partition()}")
@@ -310,27 +310,34 @@ class KafkaReader(SourceReader):
 
     def _confirm_ends(self) -> None:
         """Collects the responses to the last request for high watermarks, and sends the next request when it is due."""
-        if self._asked:
-            is_overdue = time.monotonic() - self._asked_s > 2 * self._admin.timeout_s
-            if not is_overdue and not all(future.done() for future in self._asked.values()):
+        if self._end_requests:
+            is_overdue = time.monotonic() - self._requested_s > 2 * self._admin.timeout_s
+            if not is_overdue and not all(future.done() for future in self._end_requests.values()):
                 return
-            for name, future in self._asked.items():
+            for name, future in self._end_requests.items():
                 if future.done() and future.exception() is None:
                     self._partitions[name].end = future.result().offset
-                    self._partitions[name].confirmed_s = self._asked_s
-            has_failed = any(self._partitions[name].confirmed_s != self._asked_s for name in self._asked)
-            self._failing_s = min(self._failing_s, self._asked_s) if has_failed else math.inf
+                    self._partitions[name].confirmed_s = self._requested_s
+            has_failed = any(self._partitions[name].confirmed_s != self._requested_s for name in self._end_requests)
+            self._failing_s = min(self._failing_s, self._requested_s) if has_failed else math.inf
             if time.monotonic() - self._failing_s >= REPLACE_S:
                 self._admin = self._source.brokers.open("AdminClient", {}, {})
                 self._failing_s = math.inf
-            self._asked = {}
+            self._end_requests = {}
             self._has_changed = True
             self._admin.raw.poll(0)  # otherwise its reports of failed connections would pile up
-            silence_s = self._asked_s - self._consumed_s
-            self._ask_s = max(ASK_S, min(silence_s / 4, len(self._partitions) * ASK_PARTITION_S, ASK_MAX_S))
-        if time.monotonic() - self._asked_s >= self._ask_s:
-            self._asked_s = time.monotonic()
-            self._asked = request_offsets(
+            silence_s = self._requested_s - self._consumed_s
+            self._request_interval_s = max(
+                END_REQUEST_INTERVAL_S,
+                min(
+                    silence_s / 4,
+                    len(self._partitions) * END_REQUEST_INTERVAL_PER_PARTITION_S,
+                    END_REQUEST_INTERVAL_MAX_S,
+                ),
+            )
+        if time.monotonic() - self._requested_s >= self._request_interval_s:
+            self._requested_s = time.monotonic()
+            self._end_requests = request_offsets(
                 self._admin, list(self._partitions), self._admin.kafka.admin.OffsetSpec.latest()
             )
 

@@ -172,7 +172,7 @@ class Registry:
         """Fetches a schema from the preferred URL. If that is unavailable, the next call uses the next URL."""
         url = self._urls[self._preferred]
         try:
-            return _answer_of(url, path, *self._request(url, path))
+            return _parse_response(url, path, *self._request(url, path))
         except Unavailable:
             self._preferred = (self._preferred + 1) % len(self._urls)
             raise
@@ -252,7 +252,7 @@ def _body_of(response: http.client.HTTPResponse, url: str) -> bytes:
     return bytes(body)
 
 
-def _answer_of(url: str, path: str, status: int, body: bytes) -> Registered | None:
+def _parse_response(url: str, path: str, status: int, body: bytes) -> Registered | None:
     """Returns the schema in a registry's response, or None if it does not exist. Raises for any other response.
 
     Errors never include the body, because a server may echo the request's headers in it.

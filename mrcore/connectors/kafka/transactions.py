@@ -78,7 +78,7 @@ class Transactions:
         self.timeout_s = TIMEOUT_MS / 1000
         self._group_metadata: Any = None
         self._statistics = collections.deque[str](maxlen=1)
-        self._made_s = 0.0  # a lower bound on the producer's creation time
+        self._created_s = 0.0  # a lower bound on the producer's creation time
         self._commits = 0
         self._committed_s = 0.0
         self._is_closed = threading.Event()
@@ -98,7 +98,7 @@ class Transactions:
             "statistics.interval.ms": STATISTICS_MS,
             "stats_cb": self._statistics.append,
         }
-        self._made_s = time.monotonic()
+        self._created_s = time.monotonic()
         writer.open_producer(settings)
         self.timeout_s = float(writer.user_settings.get("transaction.timeout.ms", TIMEOUT_MS)) / 1000
         self._discarder.start()
@@ -200,7 +200,7 @@ class Transactions:
                 self._writer.producer.poll(wait_s)
             if self._statistics:
                 statistics = msgspec.json.decode(self._statistics[-1], type=_Statistics)
-                if self._made_s + statistics.age / 1e6 > self._committed_s:
+                if self._created_s + statistics.age / 1e6 > self._committed_s:
                     return statistics
             wait_s = STATISTICS_MS / 1000
         raise Unavailable(f"the producer must be replaced: {self._writer.place}: it reports no statistics")

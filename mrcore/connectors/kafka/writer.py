@@ -83,8 +83,8 @@ class TopicWriter:
         self.brokers = brokers
         self.topic = topic
         self._should_give_up = should_give_up
-        self._what = f"writing topic {topic}"
-        self.place = f"Kafka at {brokers.address}, {self._what}"
+        self._operation = f"writing topic {topic}"
+        self.place = f"Kafka at {brokers.address}, {self._operation}"
         self.topic_id = ""
         self.limits = TopicLimits()
         self.batch_bytes = BATCH_BYTES
@@ -210,14 +210,14 @@ class TopicWriter:
             raise failure
         if failure.args[0].name() in tolerated:
             return None
-        raise self._admin.error_of(failure.args[0], self._what)
+        raise self._admin.error_of(failure.args[0], self._operation)
 
     def _wait(self, future: concurrent.futures.Future[Any], client: Client, timeout_s: float) -> None:
         """Waits for a future. Raises a timeout error if it is overdue, or if the stream or job gives up."""
         until_s = time.monotonic() + timeout_s + OVERDUE_S
         while not concurrent.futures.wait([future], STOP_CHECK_S).done:
             if self._should_give_up() or time.monotonic() > until_s:
-                raise self._no_answer(client)
+                raise self._timeout_error(client)
 
     def request(self, method: Callable[..., Any], *arguments: Any) -> Any:
         """Returns the result of a blocking method of the producer, whose last argument is its timeout.
@@ -228,7 +228,7 @@ class TopicWriter:
         assert self._producer is not None
         future = concurrent.futures.Future[Any]()
         call = functools.partial(method, *arguments, self.answer_s)
-        threading.Thread(target=_answer, args=(future, call), name="mrcore-kafka-request", daemon=True).start()
+        threading.Thread(target=_run_into_future, args=(future, call), name="mrcore-kafka-request", daemon=True).start()
         try:
             self._wait(future, self._producer, self.answer_s)
         except MrcoreError:
@@ -299,7 +299,7 @@ class TopicWriter:
                 elif (failure := self._failure_of_transaction()) is not None:
                     raise self._error_of(failure)
                 elif self._should_give_up() or time.monotonic() - progress_s > self.answer_s:
-                    raise self._no_answer(self._producer)
+                    raise self._timeout_error(self._producer)
         if self._failures:
             raise self._error_of(self._failures[0])
 
@@ -324,10 +324,10 @@ class TopicWriter:
                 return exception.args[0]
         return None
 
-    def _no_answer(self, client: Client) -> MrcoreError:
+    def _timeout_error(self, client: Client) -> MrcoreError:
         kind = client.kafka.KafkaError
         error = kind(kind._TIMED_OUT)
-        return self._error_of(error) if client is self._producer else client.error_of(error, self._what)
+        return self._error_of(error) if client is self._producer else client.error_of(error, self._operation)
 
     def _error_of(self, error: Any) -> MrcoreError:
         """Returns the mrcore error for a producer's ``KafkaError``. After a timeout, it also raises the time limit."""
@@ -341,12 +341,12 @@ class TopicWriter:
         if error.name() == "_TIMED_OUT":
             self.answer_s = min(2 * self.answer_s, REQUEST_MAX_S)
         try:
-            return self._producer.error_of(error, self._what)
+            return self._producer.error_of(error, self._operation)
         except confluent().KafkaException:  # polling raised a fatal error, which is raised only once
-            return self._producer.error_of(error, self._what)
+            return self._producer.error_of(error, self._operation)
 
 
-def _answer(future: concurrent.futures.Future[Any], call: Callable[[], Any]) -> None:
+def _run_into_future(future: concurrent.futures.Future[Any], call: Callable[[], Any]) -> None:
     """Runs ``call``, and sets the future to the pair of its result and its error.
 
     The error's traceback is removed, because it would form a cycle that keeps the client alive.

@@ -10,7 +10,7 @@ import stat
 from typing import NamedTuple
 
 from mrcore.errors import MrcoreError, UsageError, shown
-from mrcore.net.addresses import WAITING, Address, Endpoint, listen_at, resolve
+from mrcore.net.addresses import LISTEN_BACKLOG, Address, Endpoint, listen_at, resolve
 
 
 class ListeningSocket(NamedTuple):
@@ -74,14 +74,14 @@ def _open_tcp(host: str, port: int, *, anyone: bool) -> ListeningSocket:
 
 
 def _open_unix(path: str, *, anyone: bool) -> ListeningSocket:
-    _remove_dead(path)
+    _remove_stale_socket(path)
     listening = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
         os.fchmod(listening.fileno(), 0o600)  # Linux creates the file with this mode, so it is never more permissive
         listening.bind(path)
         if anyone:
             os.chmod(path, 0o666)
-        listening.listen(WAITING)
+        listening.listen(LISTEN_BACKLOG)
         status = os.lstat(path)
     except BaseException:
         listening.close()
@@ -89,7 +89,7 @@ def _open_unix(path: str, *, anyone: bool) -> ListeningSocket:
     return ListeningSocket(listening, f"unix:{path}", anyone, (status.st_dev, status.st_ino))
 
 
-def _remove_dead(path: str) -> None:
+def _remove_stale_socket(path: str) -> None:
     """Removes a socket file left by a dead process. Raises if it is still in use, or is not a socket."""
     try:
         if not stat.S_ISSOCK(os.lstat(path).st_mode):

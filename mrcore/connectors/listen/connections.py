@@ -6,7 +6,7 @@ import contextlib
 import re
 import time
 
-from mrcore.connectors.listen.lines import Lines
+from mrcore.connectors.listen.lines import ConnectionLineSplitter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -30,36 +30,36 @@ class Connection:
         fd: the descriptor to read from.
         lines: splits the received bytes into lines.
         sender: the name under which the sender can resume after a disconnect; empty if it has none.
-        heard_s: when data last arrived.
-        last_bytes: the number of bytes received since the stream began to stop.
+        last_received_s: when data last arrived.
+        bytes_since_stop: the number of bytes received since the stream began to stop.
     """
 
     def __init__(self, fd: int, listener: Listener, link: socket.socket | None = None) -> None:
         self.fd = fd
-        self._link = link
+        self._socket = link
         self._rate = listener.rate
-        self.lines = Lines(listener.line_bytes, listener.quoting)
+        self.lines = ConnectionLineSplitter(listener.line_bytes, listener.quoting)
         self.sender = ""
-        self.heard_s = time.monotonic()
-        self.last_bytes = 0
+        self.last_received_s = time.monotonic()
+        self.bytes_since_stop = 0
         self._is_new = True
-        self._paid_s = 0.0  # the time at which the received bytes are within the rate limit
-        self._wanted = -1
-        self._told = -1
+        self._throttled_until_s = 0.0  # the time at which the received bytes are within the rate limit
+        self._ack_count = -1
+        self._sent_ack_count = -1
         self._unsent = b""
 
     @property
     def is_standard_input(self) -> bool:
         """Whether this reads standard input rather than a socket."""
-        return self._link is None
+        return self._socket is None
 
-    def note(self, size: int) -> float:
+    def record_received(self, size: int) -> float:
         """Records that ``size`` bytes arrived. Returns the monotonic time until which the rate limit pauses reading."""
-        self.heard_s = time.monotonic()
-        self._paid_s = max(self._paid_s, self.heard_s - _BURST_S) + size / self._rate
-        return self._paid_s
+        self.last_received_s = time.monotonic()
+        self._throttled_until_s = max(self._throttled_until_s, self.last_received_s - _BURST_S) + size / self._rate
+        return self._throttled_until_s
 
-    def greet(self, pieces: list[bytes | None]) -> bool:
+    def parse_handshake(self, pieces: list[bytes | None]) -> bool:
         """Returns whether the connection's first line is ``mrcore-resume NAME``, and if so stores the sender's name.
 
         That line is not part of the input. After the first line, the result is always False.
@@ -68,7 +68,7 @@ class Connection:
             Refused: the line is an HTTP request, which a web page may have sent without the user's knowledge; or the
                 handshake is malformed, or the sender did not wait for the reply.
         """
-        if not self._is_new or not pieces or self._link is None:
+        if not self._is_new or not pieces or self._socket is None:
             return False
         self._is_new = False
         first = pieces[0] or b""
@@ -77,32 +77,32 @@ class Connection:
         if not first.startswith(b"mrcore-resume "):
             return False
         match = _RESUME.fullmatch(first)
-        if match is None or pieces[1:] or self.lines.has_part:
+        if match is None or pieces[1:] or self.lines.has_partial_line:
             raise Refused("send 'mrcore-resume NAME', and wait for the answer")
         self.sender = match[1].decode()
         return True
 
     def answer(self, lines: int) -> None:
         """Acknowledges to the sender the total number of its lines that it need not send again."""
-        self._wanted = lines
+        self._ack_count = lines
         self.flush()
 
     def flush(self) -> None:
         """Sends as much of the pending acknowledgement as the socket accepts without blocking."""
-        while self._link is not None and (self._unsent or self._told != self._wanted):
+        while self._socket is not None and (self._unsent or self._sent_ack_count != self._ack_count):
             if not self._unsent:
-                self._told = self._wanted
-                self._unsent = b"%d\n" % self._wanted
+                self._sent_ack_count = self._ack_count
+                self._unsent = b"%d\n" % self._ack_count
             try:
-                self._unsent = self._unsent[self._link.send(self._unsent) :]
+                self._unsent = self._unsent[self._socket.send(self._unsent) :]
             except OSError:  # the sender is not reading, or has disconnected
                 return
 
     def close(self, why: str = "") -> None:
         """Closes the connection. If a reason is given, it is first sent to the sender as an error."""
-        if self._link is not None:
+        if self._socket is not None:
             self.flush()
             if why:
                 with contextlib.suppress(OSError):
-                    self._link.send(b"error: %b\n" % why.encode())
-            self._link.close()
+                    self._socket.send(b"error: %b\n" % why.encode())
+            self._socket.close()

@@ -18,7 +18,7 @@ from mrcore.connectors.listen.addresses import open_socket
 from mrcore.connectors.listen.connections import Connection, Refused
 from mrcore.connectors.listen.spool_senders import SENDERS_MAX, Senders
 from mrcore.errors import DiskFullError, shown
-from mrcore.net.addresses import WAITING
+from mrcore.net.addresses import LISTEN_BACKLOG
 from mrcore.net.thread_pool import ThreadPool
 from mrcore.storage.inputs import standard_input
 
@@ -32,10 +32,10 @@ if TYPE_CHECKING:
 
 PIECE_BYTES = 256 << 10
 TICK_S = 0.1
-REST_S = 0.005
-FULL_S = 1.0
+THROTTLED_POLL_S = 0.005
+DISK_FULL_RETRY_S = 1.0
 """The poll intervals: normally, during throttling or backpressure, and while the disk is full."""
-LAST_BYTES = 8 << 20
+SHUTDOWN_READ_BYTES_MAX = 8 << 20
 """How much more is read from a connection at shutdown. The system buffers less than this of data already sent."""
 
 
@@ -59,11 +59,11 @@ class Server:
         self._is_durable = is_durable
         self.counters: collections.Counter[str] = collections.Counter()
         self._stopping = threading.Event()
-        self._is_full = False
-        self._is_over = False
+        self._is_disk_full = False
+        self._is_stopped = False
         self._connections: dict[int, Connection] = {}
         self._last_accepts = 0  # accept attempts since the shutdown began
-        self._resting: dict[int, float] = {}  # by descriptor: when reading may resume
+        self._throttled: dict[int, float] = {}  # by descriptor: when reading may resume
         self._selector = selectors.PollSelector()  # unlike epoll, poll also accepts regular files
         self._senders = Senders(spool)  # before listening, because senders treat an open address as ready
         try:
@@ -91,8 +91,8 @@ class Server:
             on_end: called at the end of standard input.
         """
         self._unread = unread
-        self._has_come = on_data
-        self._has_ended = on_end
+        self._on_data = on_data
+        self._on_end = on_end
         if self._listening is None:
             self._add(Connection(standard_input.descriptor(), self._listener))
         self._run = self._thread.submit(self._serve)
@@ -105,13 +105,13 @@ class Server:
 
     def stop(self) -> None:
         """Reads the data that was already sent, and closes all connections. A second call does nothing."""
-        if self._is_over:
+        if self._is_stopped:
             return
-        self._is_over = True
+        self._is_stopped = True
         self._stopping.set()
         self._thread.shutdown()
         for connection in tuple(self._connections.values()):
-            self._end(connection)
+            self._close_connection(connection)
         if self._listening is not None:
             self._listening.close()
         self._senders.close()
@@ -123,17 +123,17 @@ class Server:
         """Runs the server's event loop until it is stopped, and then reads the data that was already sent."""
         while not self._stopping.is_set():
             if self._unread() < self._listener.unread_bytes:
-                self._look(REST_S if self._resting else TICK_S)
+                self._poll(THROTTLED_POLL_S if self._throttled else TICK_S)
             else:
-                self._stopping.wait(REST_S)
+                self._stopping.wait(THROTTLED_POLL_S)
                 for connection in self._connections.values():  # time under backpressure does not count as idle time
-                    connection.heard_s = time.monotonic()
-            self._look_after()
-        self._rouse(math.inf)
-        while not self._is_full and self._look(0):
+                    connection.last_received_s = time.monotonic()
+            self._close_idle_connections()
+        self._resume_throttled(math.inf)
+        while not self._is_disk_full and self._poll(0):
             pass
 
-    def _look(self, timeout_s: float) -> bool:
+    def _poll(self, timeout_s: float) -> bool:
         """Waits for ready sockets, and accepts or reads from them. Returns whether any was ready."""
         ready = self._selector.select(timeout_s)
         for key, _ in ready:
@@ -144,19 +144,19 @@ class Server:
                 self._read(connection)
         return bool(ready)
 
-    def _look_after(self) -> None:
+    def _close_idle_connections(self) -> None:
         """Closes idle connections. Also resumes throttled connections and sends pending acknowledgements."""
         now_s = time.monotonic()
-        self._rouse(now_s)
+        self._resume_throttled(now_s)
         for connection in tuple(self._connections.values()):
             connection.flush()
-            if now_s - connection.heard_s > self._listener.silence_s and not connection.is_standard_input:
-                self._end(connection, "idle timeout")
+            if now_s - connection.last_received_s > self._listener.silence_s and not connection.is_standard_input:
+                self._close_connection(connection, "idle timeout")
 
-    def _rouse(self, now_s: float) -> None:
+    def _resume_throttled(self, now_s: float) -> None:
         """Resumes reading from the connections whose rate-limit pause has ended."""
-        for fd in [fd for fd, until_s in self._resting.items() if until_s <= now_s]:
-            del self._resting[fd]
+        for fd in [fd for fd, until_s in self._throttled.items() if until_s <= now_s]:
+            del self._throttled[fd]
             self._selector.register(fd, selectors.EVENT_READ, self._connections[fd])
 
     def _accept(self) -> None:
@@ -164,13 +164,13 @@ class Server:
         assert self._listening is not None
         if self._stopping.is_set():
             self._last_accepts += 1
-            if self._last_accepts > 2 * WAITING:  # the kernel queues a few more than the requested backlog
+            if self._last_accepts > 2 * LISTEN_BACKLOG:  # the kernel queues a few more than the requested backlog
                 self._selector.unregister(self._listening.socket)
                 return
         try:
             client_socket, _ = self._listening.socket.accept()
         except OSError:  # the client has disconnected, or no descriptor is left
-            self._stopping.wait(REST_S)
+            self._stopping.wait(THROTTLED_POLL_S)
             return
         client_socket.setblocking(False)
         connection = Connection(client_socket.fileno(), self._listener, client_socket)
@@ -184,11 +184,11 @@ class Server:
         self._connections[connection.fd] = connection
         self._selector.register(connection.fd, selectors.EVENT_READ, connection)
 
-    def _end(self, connection: Connection, reason: str = "") -> None:
-        if self._resting.pop(connection.fd, None) is None:
+    def _close_connection(self, connection: Connection, reason: str = "") -> None:
+        if self._throttled.pop(connection.fd, None) is None:
             self._selector.unregister(connection.fd)
         del self._connections[connection.fd]
-        self.counters["lines_cut_off"] += connection.lines.has_part
+        self.counters["lines_cut_off"] += connection.lines.has_partial_line
         connection.close(reason)
 
     def _read(self, connection: Connection) -> None:
@@ -200,28 +200,28 @@ class Server:
         except OSError:  # the connection broke
             data = b""
         if not data:
-            self._end(connection)
+            self._close_connection(connection)
             if connection.is_standard_input:
-                self._has_ended()
+                self._on_end()
             return
-        until_s = connection.note(len(data))
-        pieces = connection.lines.take(data)
+        until_s = connection.record_received(len(data))
+        pieces = connection.lines.feed(data)
         try:
-            if connection.greet(pieces):
+            if connection.parse_handshake(pieces):
                 self._resume(connection)
             elif pieces:
-                self._take(connection, pieces)
+                self._spool_lines(connection, pieces)
         except Refused as refusal:
             self.counters["connections_refused"] += 1
-            self._end(connection, str(refusal))
+            self._close_connection(connection, str(refusal))
             return
         if self._stopping.is_set():
-            connection.last_bytes += len(data)
-            if connection.last_bytes >= LAST_BYTES:
-                self._end(connection)
+            connection.bytes_since_stop += len(data)
+            if connection.bytes_since_stop >= SHUTDOWN_READ_BYTES_MAX:
+                self._close_connection(connection)
         elif until_s > time.monotonic():
             self._selector.unregister(connection.fd)
-            self._resting[connection.fd] = until_s
+            self._throttled[connection.fd] = until_s
 
     # ---- lines --------------------------------------------------------------------------------------
 
@@ -235,10 +235,10 @@ class Server:
             )
         for other in tuple(self._connections.values()):
             if other.sender == connection.sender and other is not connection:
-                self._end(other, "another connection has the same name")
+                self._close_connection(other, "another connection has the same name")
         connection.answer(line_counts.get(connection.sender, 0))
 
-    def _take(self, connection: Connection, pieces: list[bytes | None]) -> None:
+    def _spool_lines(self, connection: Connection, pieces: list[bytes | None]) -> None:
         """Appends blocks of lines to the spool, and acknowledges them to a named sender. None is a dropped line."""
         for piece in pieces:
             self.counters["lines_refused"] += piece is None
@@ -248,7 +248,7 @@ class Server:
             if self._is_durable:
                 self._spool.sync()
             connection.answer(self._senders.lines[connection.sender])
-        self._has_come()
+        self._on_data()
 
     def _append(self, sender: str, lines: bytes) -> bool:
         """Appends lines to the spool, waiting while the disk is full. Empty ``lines`` records one dropped line.
@@ -258,12 +258,12 @@ class Server:
         rest = memoryview(lines)
         is_logged = False
         has_warned = False
-        while not self._is_full:
+        while not self._is_disk_full:
             count = 0
             try:
                 if not is_logged:
-                    self._spool.look_after()
-                    self._note(sender, lines)
+                    self._spool.rotate_if_due()
+                    self._log_append(sender, lines)
                     is_logged = True
                 if not rest or (count := self._spool.append(rest)) == len(rest):
                     return True
@@ -274,15 +274,15 @@ class Server:
                 if not has_warned:
                     _log(f"no space for incoming data: {shown(self._spool.path)}: senders wait until space is free")
                 has_warned = True
-                if self._stopping.wait(FULL_S):
-                    self._is_full = True
-                    self._spool.cut()
+                if self._stopping.wait(DISK_FULL_RETRY_S):
+                    self._is_disk_full = True
+                    self._spool.truncate_partial_line()
         return False
 
-    def _note(self, sender: str, lines: bytes) -> None:
+    def _log_append(self, sender: str, lines: bytes) -> None:
         """Records a named sender's lines in the write-ahead log of senders, before they are appended to the spool."""
         if sender:
-            self._senders.note(sender, lines.count(b"\n") or 1, len(lines))
+            self._senders.log_append(sender, lines.count(b"\n") or 1, len(lines))
             if self._is_durable:
                 self._senders.sync()
 

@@ -45,11 +45,11 @@ class ListeningEnumerator(PartitionEnumerator):
         self._lines = SpooledLines(self._spool, ended)
         self._is_found = False
         self._is_last = False
-        self._woken, self._wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
+        self._wake_read_fd, self._wake_write_fd = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
 
     def start(self, drain: Callable[[], None]) -> None:
         """Starts receiving lines."""
-        self._server.start(lambda: self._lines.unread, self._has_come, drain)
+        self._server.start(lambda: self._lines.unread, self._on_data, drain)
 
     def counters(self) -> dict[str, int]:
         """Returns the nonzero counts of dropped lines and refused connections."""
@@ -57,7 +57,7 @@ class ListeningEnumerator(PartitionEnumerator):
 
     def fileno(self) -> int:
         """Returns a descriptor that becomes readable when lines arrive."""
-        return self._woken
+        return self._wake_read_fd
 
     def clear(self) -> bool:
         """Clears the pending events of :meth:`fileno`. Returns False, because no new partition can appear.
@@ -66,11 +66,11 @@ class ListeningEnumerator(PartitionEnumerator):
             MrcoreError: the server has failed.
         """
         with contextlib.suppress(BlockingIOError):
-            os.read(self._woken, 4096)
+            os.read(self._wake_read_fd, 4096)
         self._server.check()
         return False
 
-    def look(self, now_s: float) -> list[str]:
+    def discover(self, now_s: float) -> list[str]:
         """Returns the partition's name on the first call, and again if an earlier run ended it and was then killed."""
         is_new = not self._is_found or (self._lines.ended is not None and not self._is_last)
         self._is_found = True
@@ -105,7 +105,7 @@ class ListeningEnumerator(PartitionEnumerator):
             if cut.position:
                 self._spool.release(msgspec.msgpack.decode(cut.position, type=Position).file.inode)
 
-    def forget(self, cuts: Sequence[PartitionCut]) -> None:
+    def on_drained(self, cuts: Sequence[PartitionCut]) -> None:
         """Clears the spool after the stream was drained, so that another stream does not process its lines again."""
         self._spool.clear()
 
@@ -114,10 +114,10 @@ class ListeningEnumerator(PartitionEnumerator):
         self._server.stop()
         self._lines.close()
         self._spool.close()
-        os.close(self._woken)
-        os.close(self._wake)
+        os.close(self._wake_read_fd)
+        os.close(self._wake_write_fd)
 
-    def _has_come(self) -> None:
+    def _on_data(self) -> None:
         """Wakes the stream by making :meth:`fileno` readable."""
         with contextlib.suppress(BlockingIOError):
-            os.write(self._wake, b"!")
+            os.write(self._wake_write_fd, b"!")

@@ -22,7 +22,7 @@ import threading
 import time
 
 from mrcore.errors import InputError, OutputExistsError, shown
-from mrcore.storage.filesystem.files import open_apart, reading, sync_file, writing
+from mrcore.storage.filesystem.files import open_above_stdio, reading, sync_file, writing
 from mrcore.storage.filesystem.locks import try_lock
 from mrcore.storage.filesystem.ownership import others_may_write, why_not_own
 from mrcore.storage.filesystem.removal import list_names
@@ -31,10 +31,10 @@ PART_BYTES = 64 << 20
 """A part is complete once it reaches this size."""
 PART_S = 3600.0
 """In a retained spool, a part is also complete at this age, because batch jobs read only complete parts."""
-_SIGN = b"_stream"
+_MARKER_NAME = b"_stream"
 _WORK = b"_work"
-_PIECE = 64 << 10
-_NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
+_SCAN_BYTES = 64 << 10
+_DISK_FULL_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
 
 
 class Spool:
@@ -68,12 +68,12 @@ class Spool:
             os.makedirs(path, 0o700, exist_ok=True)
             self._check()
             os.makedirs(self.work, 0o700, exist_ok=True)
-            os.close(open_apart(os.path.join(path, _SIGN), os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW))
+            os.close(open_above_stdio(os.path.join(path, _MARKER_NAME), os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW))
         self._lock = self._take_lock()
         try:
             with writing(path):
-                self.sizes = self._find()
-                self._continue(max([*self._numbers(self.work), 0]) or max([*self.sizes, 0]) + 1)
+                self.sizes = self._recover_parts()
+                self._open_for_append(max([*self._numbers(self.work), 0]) or max([*self.sizes, 0]) + 1)
         except BaseException:
             os.close(self._lock)
             raise
@@ -82,12 +82,12 @@ class Spool:
     def append(self, lines: memoryview) -> int:
         """Appends lines, and returns the number of bytes written. A short or zero count means that the disk is full.
 
-        In that case, append the rest once there is free space, or call :meth:`cut`.
+        In that case, append the rest once there is free space, or call :meth:`truncate_partial_line`.
         """
         try:
             count = os.write(self._fd, lines)
         except OSError as error:
-            if error.errno not in _NO_ROOM:
+            if error.errno not in _DISK_FULL_ERRNOS:
                 with writing(self.path):
                     raise
             return 0
@@ -95,12 +95,12 @@ class Spool:
         self.appended += count
         return count
 
-    def cut(self) -> None:
+    def truncate_partial_line(self) -> None:
         """Removes an incomplete last line from the current part."""
         with writing(self.path):
-            self.sizes[self.live] = _make_whole(self._fd, self._head)
+            self.sizes[self.live] = _repair_part(self._fd, self._head)
 
-    def look_after(self) -> None:
+    def rotate_if_due(self) -> None:
         """Starts a new part if the current part is large or old enough. Call it only between lines."""
         size = self.sizes[self.live]
         is_old = self._keeps and size > len(self._head) and time.monotonic() - self._begun_s >= PART_S
@@ -108,7 +108,7 @@ class Spool:
             with writing(self.path):
                 self.sync()
                 number = self.live
-                self._continue(number + 1)
+                self._open_for_append(number + 1)
                 self._publish(number)
 
     def open(self, number: int) -> tuple[int, bytes]:
@@ -120,7 +120,7 @@ class Spool:
         for folder in (self.work, self.path):  # a part moves in this direction only
             path = self._path_of(folder, number)
             with reading(path), contextlib.suppress(FileNotFoundError):
-                return open_apart(path, os.O_RDONLY | os.O_NOFOLLOW), path
+                return open_above_stdio(path, os.O_RDONLY | os.O_NOFOLLOW), path
         raise InputError(
             f"a spool file with lines that listen() received is missing: {shown(path)}: restore it, or start with a "
             "new state and output"
@@ -140,7 +140,7 @@ class Spool:
             self.release(self.live)
             with writing(self.path):
                 os.ftruncate(self._fd, 0)
-            self.cut()
+            self.truncate_partial_line()
 
     def sync(self) -> None:
         """Makes the appended lines durable."""
@@ -160,11 +160,11 @@ class Spool:
                 self._publish(self.live)
         os.close(self._lock)
 
-    def _continue(self, number: int) -> None:
+    def _open_for_append(self, number: int) -> None:
         """Opens or creates a part, and makes it the part to which lines are appended."""
-        fd = open_apart(self._path_of(self.work, number), os.O_RDWR | os.O_APPEND | os.O_CREAT | os.O_NOFOLLOW)
+        fd = open_above_stdio(self._path_of(self.work, number), os.O_RDWR | os.O_APPEND | os.O_CREAT | os.O_NOFOLLOW)
         try:
-            size = _make_whole(fd, self._head)
+            size = _repair_part(fd, self._head)
             sync_file(self.work)
         except BaseException:
             os.close(fd)
@@ -182,7 +182,7 @@ class Spool:
         os.rename(self._path_of(self.work, number), self._path_of(self.path, number))
         sync_file(self.path)
 
-    def _find(self) -> dict[int, int]:
+    def _recover_parts(self) -> dict[int, int]:
         """Publishes complete parts that a crashed process left behind, and returns the size of each complete part."""
         for number in self._numbers(self.work)[:-1]:
             self._publish(number)
@@ -199,7 +199,7 @@ class Spool:
     def _check(self) -> None:
         """Raises OutputExistsError unless the directory is empty or a spool, and only this user can write to it."""
         names = list_names(self.path)
-        if set(names) - {_WORK} and not {_SIGN, _WORK} <= set(names):
+        if set(names) - {_WORK} and not {_MARKER_NAME, _WORK} <= set(names):
             raise OutputExistsError(
                 f"the directory has other files, and is not a spool of listen(): {shown(self.path)}: choose an empty "
                 "or new directory"
@@ -217,7 +217,7 @@ class Spool:
 
     def _take_lock(self) -> int:
         with writing(self.path):
-            fd = open_apart(os.path.join(self.work, b"lock"), os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW)
+            fd = open_above_stdio(os.path.join(self.work, b"lock"), os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW)
             with contextlib.ExitStack() as undo:
                 undo.callback(os.close, fd)
                 if not try_lock(fd):
@@ -230,12 +230,12 @@ class Spool:
         return fd
 
 
-def _make_whole(fd: int, head: bytes) -> int:
+def _repair_part(fd: int, head: bytes) -> int:
     """Truncates a part after its last whole line, and writes its header if that is missing. Returns its size."""
     size = os.fstat(fd).st_size
     end = 0
-    for start in range(max(0, size - 1) // _PIECE * _PIECE, -1, -_PIECE):
-        end = os.pread(fd, min(_PIECE, size - start), start).rfind(b"\n") + 1
+    for start in range(max(0, size - 1) // _SCAN_BYTES * _SCAN_BYTES, -1, -_SCAN_BYTES):
+        end = os.pread(fd, min(_SCAN_BYTES, size - start), start).rfind(b"\n") + 1
         if end:
             end += start
             break

@@ -12,7 +12,7 @@ import os
 
 from mrcore.connectors.listen.spool import Spool
 from mrcore.errors import CorruptionError, shown
-from mrcore.storage.filesystem.files import open_apart, reading, write_atomically, writing
+from mrcore.storage.filesystem.files import open_above_stdio, reading, write_atomically, writing
 from mrcore.storage.inputs.remote_files import count_byte
 
 SENDERS_MAX = 10_000
@@ -36,9 +36,9 @@ class Senders:
         self._path = os.path.join(spool.work, b"senders")
         self.lines = self._read()
         self._fd = -1
-        self._write_anew()
+        self._compact()
 
-    def note(self, sender: str, lines: int, size: int) -> None:
+    def log_append(self, sender: str, lines: int, size: int) -> None:
         """Logs the lines that will be appended to the spool next. A full disk may cut that append short.
 
         Args:
@@ -49,7 +49,7 @@ class Senders:
             DiskFullError: there is no free space for the log entry.
         """
         if self._size > _FILE_BYTES:
-            self._write_anew()
+            self._compact()
         previous_count = self.lines.get(sender, 0)
         live = self._spool.live
         entry = f"{sender} {previous_count} {lines} {live} {self._spool.sizes[live]} {size}\n".encode()
@@ -73,12 +73,12 @@ class Senders:
         """Closes the file."""
         os.close(self._fd)
 
-    def _write_anew(self) -> None:
+    def _compact(self) -> None:
         """Atomically rewrites the log with one entry per sender, and reopens it for appending."""
         text = _HEAD + b"".join([f"{sender} {lines} 0 0 0 0\n".encode() for sender, lines in self.lines.items()])
         with writing(self._path):
             write_atomically(self._path, text)
-            fd = open_apart(self._path, os.O_WRONLY | os.O_APPEND | os.O_NOFOLLOW)
+            fd = open_above_stdio(self._path, os.O_WRONLY | os.O_APPEND | os.O_NOFOLLOW)
         if self._fd >= 0:
             os.close(self._fd)
         self._fd = fd
@@ -88,7 +88,7 @@ class Senders:
         """Reads the log, and returns the number of accepted lines of each sender."""
         with reading(self._path):
             try:
-                with open(self._path, "rb", opener=open_apart) as file:
+                with open(self._path, "rb", opener=open_above_stdio) as file:
                     text = file.read()
             except FileNotFoundError:
                 return {}

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class SpooledLines:
-    """Reads a spool as one partition; see :class:`mrcore.connectors.files.growing.Growing`.
+    """Reads a spool as one partition; see :class:`mrcore.connectors.files.growing.GrowingFiles`.
 
     A position identifies a part by its number rather than its inode, so that a spool may be copied to another disk.
 
@@ -43,13 +43,13 @@ class SpooledLines:
         self._is_last = False
         self.ended = ended
         # The total size of the earlier parts, and the offset of the last read.
-        self._before = 0
+        self._earlier_bytes = 0
         self._offset = 0
 
     @property
     def unread(self) -> int:
         """How many bytes of the spool are still to be read."""
-        return self._spool.appended - self._before - self._offset
+        return self._spool.appended - self._earlier_bytes - self._offset
 
     def open(self, position: Position | None = None) -> int:
         """Opens the part of a position, and returns its offset.
@@ -60,11 +60,11 @@ class SpooledLines:
         position = position or self.ended
         self.ended = None
         number = min(self._spool.sizes) if position is None else position.file.inode
-        self._take(number)
-        self._before = sum([size for part, size in self._spool.sizes.items() if part < number])
+        self._open_part(number)
+        self._earlier_bytes = sum([size for part, size in self._spool.sizes.items() if part < number])
         if position is None:
             return 0
-        if self._check(position.offset) != (position.check, position.checked):
+        if self._checksum_before(position.offset) != (position.check, position.checked):
             raise InputError(
                 f"the spool file of listen() has changed since the stream read it: {shown(self.path)}, before byte "
                 f"{position.offset:,}: restore the spool, or start over with a new state and output"
@@ -86,7 +86,7 @@ class SpooledLines:
         """Returns the position at an offset of the current part, or the end position if the partition has ended."""
         if self.ended is not None:
             return self.ended
-        return Position(FileId(0, self._number, 0, 0, 0), b"", offset, *self._check(offset), 0)
+        return Position(FileId(0, self._number, 0, 0, 0), b"", offset, *self._checksum_before(offset), 0)
 
     def offset_of(self, position: Position) -> int:
         """Returns the offset of a position in the current part, or -1 if it is in another part."""
@@ -103,8 +103,8 @@ class SpooledLines:
         if offset != self._spool.sizes[self._number]:
             return End.WAIT
         if is_complete:
-            self._before += offset
-            self._take(min([part for part in tuple(self._spool.sizes) if part > self._number]))
+            self._earlier_bytes += offset
+            self._open_part(min([part for part in tuple(self._spool.sizes) if part > self._number]))
             return End.NEXT
         if not self._is_last:
             return End.WAIT
@@ -121,13 +121,13 @@ class SpooledLines:
             os.close(self.fd)
             self.fd = -1
 
-    def _take(self, number: int) -> None:
+    def _open_part(self, number: int) -> None:
         self.close()
         self.fd, self.path = self._spool.open(number)
         self._number = number
         self._offset = 0
 
-    def _check(self, offset: int) -> tuple[int, int]:
+    def _checksum_before(self, offset: int) -> tuple[int, int]:
         """Returns the checksum of up to ``HEAD_BYTES`` bytes before an offset, and the number of bytes hashed."""
         size = min(offset, HEAD_BYTES)
         with reading(self.path):

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.connectors.files.cut import Cut
-    from mrcore.connectors.partitions import EnumeratorPlace
+    from mrcore.connectors.partitions import EnumeratorContext
     from mrcore.connectors.sources import StreamSource
     from mrcore.storage.epochs.epoch_records import FutureRows, PartitionCut, Snapshot
 
@@ -104,19 +104,19 @@ class MessageEnumerator(PartitionEnumerator):
         MrcoreError: the partitions cannot be listed.
     """
 
-    def __init__(self, source: StreamSource, place: EnumeratorPlace) -> None:
+    def __init__(self, source: StreamSource, place: EnumeratorContext) -> None:
         self._source = source
         self._name = ", ".join(source.inputs)
         self._outages = place.outages
         self._skips_gaps = place.on_gap == "skip"
-        self._calling = threading.Lock()  # the source gets one call at a time
+        self._source_lock = threading.Lock()  # the source gets one call at a time
         self._senders: dict[str, Callable[[Listed], None]] = {}  # for each assigned partition: sends to its worker
         self._log_ids: dict[str, str] = {}  # the log IDs last sent to the workers
         self._starts: dict[str, int] = {}  # the start offset of each discovered partition
         self._drain_ends: dict[str, int] | None = None
         self._skips_left = 0  # how many more refreshes may skip listing the offsets
-        self._has_looked = False
-        self._has_jumped = False
+        self._has_discovered = False
+        self._has_skipped_gap = False
         self._failure: BaseException | None = None
         self._unsent: dict[str, int] | None = None  # checkpointed offsets not yet reported to the source
         self._is_closed = threading.Event()
@@ -127,12 +127,12 @@ class MessageEnumerator(PartitionEnumerator):
             source.close()
             raise
         self._first_listed = self._listed
-        self._looked_at: object = None
+        self._processed_listing: object = None
         self._thread = threading.Thread(target=self._keep_listing, name="mrcore-source", daemon=True)
         self._thread.start()
 
     def _list(self) -> dict[str, SourcePartition]:
-        with self._calling:
+        with self._source_lock:
             return list_partitions(self._source)
 
     def _refresh(self) -> None:
@@ -142,7 +142,7 @@ class MessageEnumerator(PartitionEnumerator):
         """
         if self._skips_left and hasattr(self._source, "topic_ids_by_partition"):
             self._skips_left -= 1
-            with self._calling:
+            with self._source_lock:
                 log_ids = self._source.topic_ids_by_partition()
             if log_ids == {partition.name: partition.log_id for partition in self._listed.values()}:
                 return
@@ -156,18 +156,18 @@ class MessageEnumerator(PartitionEnumerator):
             while not self._is_closed.wait(LIST_S):
                 try:
                     self._refresh()
-                    self._outages.note_up(self._name)
-                    self._tell_offsets()
+                    self._outages.record_success(self._name)
+                    self._report_offsets()
                 except (Unavailable, InputError) as error:
                     if isinstance(error, InputError) and not self._skips_gaps:
                         raise
-                    self._outages.note_down(self._name, error)  # a deleted topic may be created again
+                    self._outages.record_failure(self._name, error)  # a deleted topic may be created again
         except BaseException as error:
             self._failure = error
 
-    def _tell_offsets(self) -> None:
+    def _report_offsets(self) -> None:
         """Passes the offsets of the last checkpoint to the source, unless it already has them."""
-        with self._calling:
+        with self._source_lock:
             offsets = self._unsent
             if offsets is not None:
                 call_source(self._source, "checkpointed", lambda: self._source.checkpointed(offsets))
@@ -180,24 +180,24 @@ class MessageEnumerator(PartitionEnumerator):
             raise self._failure
 
     def clear(self) -> bool:
-        return self._listed is not self._looked_at
+        return self._listed is not self._processed_listing
 
-    def look(self, now_s: float) -> Sequence[str]:
+    def discover(self, now_s: float) -> Sequence[str]:
         """Returns the URLs of new partitions, and notifies the workers of partitions whose log was recreated."""
         listed = self._listed
-        self._looked_at = listed
+        self._processed_listing = listed
         for url, log_id in self._log_ids.items():
             if self._find(url, listed).log_id != log_id:
                 self._senders[url](self._handle(url, listed))
         # The configured start applies only to an input's initial partitions. Later partitions are read from their first
         # offset, because otherwise messages would be skipped silently.
-        inputs = () if self._has_looked else self._source.inputs
+        inputs = () if self._has_discovered else self._source.inputs
         new_inputs = [input_url for input_url in inputs if not any(is_below(url, [input_url]) for url in self._senders)]
         new_urls = [url for url in listed if url not in self._senders and url not in self._starts]
         for url in new_urls:
             initial = self._first_listed.get(url) if is_below(url, new_inputs) else None
             self._starts[url] = listed[url].first if initial is None or initial.start is None else initial.start
-        self._has_looked = True
+        self._has_discovered = True
         return new_urls
 
     def _find(self, url: str, listed: dict[str, SourcePartition]) -> SourcePartition:
@@ -230,19 +230,19 @@ class MessageEnumerator(PartitionEnumerator):
         for url, send in self._senders.items():
             send(self._handle(url, listed))
 
-    def take(self, worker: int, note: Outage | Jumped) -> bool:
+    def on_worker_message(self, worker: int, note: Outage | Jumped) -> bool:
         name = f"{self._name} in worker {worker}"
         if isinstance(note, Jumped):
-            self._has_jumped = True
+            self._has_skipped_gap = True
         elif note.error:
-            self._outages.note_down(name, Unavailable(note.error))
+            self._outages.record_failure(name, Unavailable(note.error))
         else:
-            self._outages.note_up(name)
+            self._outages.record_success(name)
         return True
 
     def wants_snapshot(self) -> bool:
-        has_jumped = self._has_jumped
-        self._has_jumped = False
+        has_jumped = self._has_skipped_gap
+        self._has_skipped_gap = False
         return has_jumped
 
     # ---- offsets
@@ -275,26 +275,26 @@ class MessageEnumerator(PartitionEnumerator):
         return Cut(epoch, (), future=future_rows, messages=(SourceRanges(tuple(self._source.inputs), tuple(ranges)),))
 
     def release(self, snapshot: Snapshot) -> None:
-        self.forget(snapshot.partitions)
+        self.on_drained(snapshot.partitions)
 
-    def forget(self, cuts: Sequence[PartitionCut]) -> None:
+    def on_drained(self, cuts: Sequence[PartitionCut]) -> None:
         positions = {cut.name.removeprefix(self._source.prefix): offset_position(cut.position) for cut in cuts}
         self._unsent = {name: position.offset for name, position in positions.items() if position is not None}
         if self._is_closed.is_set():
-            self._hang_up()
+            self._close_source()
 
     def close(self) -> None:
         self._is_closed.set()
         self._thread.join(CLOSE_S)
-        self._hang_up()
+        self._close_source()
 
-    def _hang_up(self) -> None:
+    def _close_source(self) -> None:
         """Reports the last offsets to the source and closes it, unless the listing thread is still blocked in it."""
         if self._thread.is_alive():  # the source is not responding
             return
         try:
             if self._name not in self._outages.current:
-                self._tell_offsets()
+                self._report_offsets()
         except MrcoreError as error:  # the stream's own offsets are safe
             note(f"could not report the last offsets to {self._name}: {error}")
         finally:

@@ -72,7 +72,7 @@ class JobRanges:
             # A stream or another job may use the user's object meanwhile, and a source gets one call at a time.
             source = call_source(messages.source, "__getstate__", lambda: copy.deepcopy(messages.source))
             with contextlib.closing(source):
-                self.fixed.append(self._fix(MessageInput(source, messages.format), cut))
+                self.fixed.append(self._pin_ranges(MessageInput(source, messages.format), cut))
             rules = messages.format.rules
             if rules.resolution == "inferred":  # a resumed job keeps the schemas that it began with
                 schemas = self.fixed[-1].schemas
@@ -104,11 +104,11 @@ class JobRanges:
             url = next(iter(non_empty))
             listing = functools.partial(listed_again, source, non_empty[url], url)
             with contextlib.closing(source), contextlib.suppress(Unavailable):
-                listed = _patiently(source, listing) if waits else listing()
+                listed = _with_retries(source, listing) if waits else listing()
                 for url, span in non_empty.items():
                     check_log(span, url, listed)
 
-    def _fix(self, messages: MessageInput, cut: bytes) -> SourceRanges:
+    def _pin_ranges(self, messages: MessageInput, cut: bytes) -> SourceRanges:
         """Returns the offset ranges to read from a source, with a sample of its messages.
 
         The ranges come from a stream's offsets if ``cut`` is given, else from the interrupted run if they are still
@@ -119,7 +119,7 @@ class JobRanges:
         inputs = tuple(source.inputs)
         earlier = self._earlier[number] if number < len(self._earlier) else None
         earlier = earlier if earlier is not None and earlier.inputs == inputs else None
-        listed = _patiently(source, lambda: list_partitions(source))
+        listed = _with_retries(source, lambda: list_partitions(source))
         if cut:
             from mrcore.connectors.files.cut import Cut
 
@@ -130,7 +130,7 @@ class JobRanges:
         ):
             ends = {span.name: span.end for span in earlier.ranges}
             if any(partition.end > ends.get(partition.name, partition.first) for partition in listed.values()):
-                self._tell(
+                self._notify_user(
                     f"{_name_of(source)} has grown: the job reads only the messages that existed when it started"
                 )
             return earlier
@@ -142,27 +142,27 @@ class JobRanges:
         sized_ranges = tuple([replace(span, offset_bytes=offset_bytes) for span in ranges])
         if cut:
             return SourceRanges(inputs, sized_ranges, tuple(sample), cut_ranges.schemas)
-        rules = _patiently(source, lambda: messages.rules_at_start(outages.Outages(0)))
+        rules = _with_retries(source, lambda: messages.rules_at_start(outages.Outages(0)))
         return SourceRanges(
             inputs, sized_ranges, tuple(sample), rules.schemas if rules.resolution == "inferred" else None
         )
 
     def _present_ranges(self, number: int, source: StreamSource, listed: Listing) -> list[MessageRange]:
         """Returns the current offset range of each partition, which ends before any open transaction."""
-        stable_ends = _patiently(source, lambda: call_source(source, "stable_ends", source.stable_ends))
+        stable_ends = _with_retries(source, lambda: call_source(source, "stable_ends", source.stable_ends))
         ranges = []
         for url, partition in listed.items():
             start = _start_of(partition)
             end = max(start, min(partition.end, stable_ends.get(partition.name, partition.end)))
             if end < partition.end:
-                self._tell(
+                self._notify_user(
                     f"{shown(url)} has an open transaction: the job reads the messages before offset {end}, and "
                     f"leaves out offsets {end} to {partition.end - 1}"
                 )
             ranges.append(MessageRange(number, partition.name, partition.log_id, start, end))
         return ranges
 
-    def _tell(self, text: str) -> None:
+    def _notify_user(self, text: str) -> None:
         if self._is_for_job:
             note(text)
 
@@ -171,7 +171,7 @@ def _name_of(source: StreamSource) -> str:
     return ", ".join(source.inputs)
 
 
-def _patiently(source: StreamSource, call: Callable[[], T]) -> T:
+def _with_retries(source: StreamSource, call: Callable[[], T]) -> T:
     """Returns the result of a call, retrying during an outage up to the time limit for batch jobs."""
     try:
         return outages.Outages(outages.BATCH_S).retry(_name_of(source), call)
@@ -208,7 +208,7 @@ def _sample(source: StreamSource, ranges: Sequence[MessageRange]) -> tuple[int, 
     values: list[bytes] = []
     total_bytes = 0
     total_offsets = 0
-    for span, start in _places(ranges):
+    for span, start in _sample_offsets(ranges):
         size = 0
         count = 0
         end = span.end
@@ -227,7 +227,7 @@ def _sample(source: StreamSource, ranges: Sequence[MessageRange]) -> tuple[int, 
     return max(1, round(total_bytes / max(1, total_offsets))), values
 
 
-def _places(ranges: Sequence[MessageRange]) -> list[tuple[MessageRange, int]]:
+def _sample_offsets(ranges: Sequence[MessageRange]) -> list[tuple[MessageRange, int]]:
     """Returns the offsets to sample at, spread evenly over all ranges, each with its range.
 
     Each offset costs a connection, so a small input gets only one.

@@ -14,14 +14,14 @@ from mrcore.connectors.messages.enumerator import Jumped, Listed, Outage, call_s
 from mrcore.connectors.messages.positions import OffsetPosition, offset_position
 from mrcore.connectors.partitions import Halted, PartitionOpener, PartitionReader
 from mrcore.connectors.source_reader import Messages, ReadStatus
-from mrcore.engine.scan.message_rows import Batch, MessageRows, error_of, letter_of, report_tombstones
+from mrcore.engine.scan.message_rows import Batch, MessageRows, error_of, dead_letter_of_message, report_tombstones
 from mrcore.errors import CorruptionError, InputError, MrcoreError, Unavailable, UsageError, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from mrcore.connectors.partitions import WorkerPlace
+    from mrcore.connectors.partitions import OpenerContext
     from mrcore.connectors.source_reader import SourcePartition, SourceReader
     from mrcore.connectors.sources import StreamSource
     from mrcore.engine.skipped_rows import SkippedRow
@@ -40,39 +40,39 @@ GAPS = Kind("gaps_skipped", "ranges of messages that were gone before they were 
 class MessagePartitions(PartitionOpener):
     """The partitions of one source, which share its reader and a parser."""
 
-    def __init__(self, source: StreamSource, place: WorkerPlace) -> None:
+    def __init__(self, source: StreamSource, place: OpenerContext) -> None:
         assert place.rows is not None and place.message_format is not None
         self.source = source
-        self.place = place
+        self.context = place
         self.parser = MessageRows(place.rows, place.message_format, place.memory)
         self._reader: SourceReader | None = None
         self._partitions: dict[str, MessagePartition] = {}
         self._retry_s = 0.0  # when the source may be called again, or 0 if there is no outage
-        self._has_heard = False
+        self._has_new_listing = False
 
     def open(self, handle: Listed, position: bytes, records: int, *, is_first_cut: bool) -> MessagePartition:
         partition = MessagePartition(self, handle, position, records)
         self._partitions[handle.url] = partition
         return partition
 
-    def hear(self, message: Listed) -> None:
+    def on_enumerator_message(self, message: Listed) -> None:
         self._partitions[message.url].listed = message
-        self._has_heard = True
+        self._has_new_listing = True
 
     def fileno(self) -> int:
         return self._reader.fileno() if isinstance(self._reader, KafkaReader) else -1
 
     def has_changed(self) -> bool:
         """Whether any partition may have changed since the last call. Only Kafka's reader can rule that out."""
-        has_new_listing = self._has_heard
-        self._has_heard = False
+        has_new_listing = self._has_new_listing
+        self._has_new_listing = False
         return has_new_listing or not isinstance(self._reader, KafkaReader) or self._reader.has_changed()
 
     @property
     def reader(self) -> SourceReader:
         """The source's reader. It is opened on first use, so a worker without partitions never opens it."""
         if self._reader is None:
-            memory = self.place.memory // READER_SHARE // self.place.source_count
+            memory = self.context.memory // READER_SHARE // self.context.source_count
             self._reader = call_source(self.source, "open_reader", lambda: self.source.open_reader(memory))
         return self._reader
 
@@ -81,23 +81,23 @@ class MessagePartitions(PartitionOpener):
         """Whether it is too early to call the source again."""
         return bool(self._retry_s) and time.monotonic() < self._retry_s
 
-    def note_down(self, error: Unavailable) -> None:
+    def record_failure(self, error: Unavailable) -> None:
         """Pauses calls to the source briefly, and reports the outage to the coordinator."""
         self._retry_s = time.monotonic() + RETRY_S
-        self.place.tell(Outage(str(error)), False)
+        self.context.tell(Outage(str(error)), False)
 
-    def note_up(self) -> None:
+    def record_success(self) -> None:
         """Reports the end of an outage to the coordinator, if there was one."""
         if self._retry_s:
             self._retry_s = 0.0
-            self.place.tell(Outage(""), False)
+            self.context.tell(Outage(""), False)
 
     def close(self) -> None:
         self._partitions = {}
         if self._reader is not None:
             self._reader.close()
             self._reader = None
-        if self.place.is_remote:
+        if self.context.is_remote:
             self.source.close()
 
 
@@ -130,11 +130,11 @@ class MessagePartition(PartitionReader["Columns"]):
         self._start = start if saved_position is None else saved_position.start
         self._journaled = saved_position
         self.needs_cut = saved_position is None
-        self._is_doubted = not self._position.is_in(listed.partition)  # until a fresh listing decides
+        self._may_be_out_of_range = not self._position.is_in(listed.partition)  # until a fresh listing decides
         self._is_assigned = False
         self._fetched_to = self._offset  # the offset that the source's reader has reached
         self._unread: Messages | None = None
-        self._until: OffsetPosition | None = None
+        self._replay_end: OffsetPosition | None = None
         # The last batch: its messages, the index of its first message, and the number of records before it.
         self._batch: tuple[Messages, int, int]
         self._clock_s = 1.0
@@ -166,8 +166,8 @@ class MessagePartition(PartitionReader["Columns"]):
     def read(self, now_s: float) -> Iterator[Columns]:
         initial_count = self.records + self.unreadable
         yield from self._read_once()
-        while self._until is not None and self.is_pending and initial_count == self.records + self.unreadable:
-            self._shared.place.check()
+        while self._replay_end is not None and self.is_pending and initial_count == self.records + self.unreadable:
+            self._shared.context.check()
             time.sleep(REPLAY_POLL_S)
             yield from self._read_once()
 
@@ -185,9 +185,9 @@ class MessagePartition(PartitionReader["Columns"]):
             if messages is not None:
                 yield from self._rows_of(messages)
         except Unavailable as error:
-            self._shared.note_down(error)
+            self._shared.record_failure(error)
         else:
-            self._shared.note_up()
+            self._shared.record_success()
 
     def _rows_of(self, messages: Messages) -> Iterator[Columns]:
         """Parses messages into batches of rows, advancing the offset.
@@ -210,18 +210,22 @@ class MessagePartition(PartitionReader["Columns"]):
                 self._offset = offsets[checked_count - 1] + 1
                 yield result.columns
                 continue
-            letter = letter_of(self._url, offsets[index], values[index] or b"", result.column, result.reason)
+            letter = dead_letter_of_message(
+                self._url, offsets[index], values[index] or b"", result.column, result.reason
+            )
             self._offset = offsets[index]
-            if not self._shared.place.skip(letter, lambda letter=letter: error_of(letter)):  # type: ignore[misc]
+            if not self._shared.context.skip(letter, lambda letter=letter: error_of(letter)):  # type: ignore[misc]
                 raise Halted
             checked_count = index + 1
         report_tombstones(self._url, values[checked_count:], offsets[checked_count:])
-        self._taken += parser.size if values else 0
+        self._bytes_read += parser.size if values else 0
         self._offset = messages.next_offset
 
     def locate(self, index: int) -> tuple[SkippedRow, int]:
         messages, first, records = self._batch
-        letter = letter_of(self._url, messages.offsets[first + index], messages.values[first + index] or b"")
+        letter = dead_letter_of_message(
+            self._url, messages.offsets[first + index], messages.values[first + index] or b""
+        )
         return letter, records + self.unreadable + index
 
     def batch_offsets(self) -> Sequence[int]:
@@ -237,11 +241,11 @@ class MessagePartition(PartitionReader["Columns"]):
 
     def _next_messages(self) -> Messages | None:
         """Returns the messages at the current offset, up to the end of a replay or drain, or None if there are none."""
-        is_replayed = self._until is not None and self._offset >= self._until.offset
-        if not is_replayed and (self._is_doubted or self.listed.partition.log_id != self._log_id):
+        is_replayed = self._replay_end is not None and self._offset >= self._replay_end.offset
+        if not is_replayed and (self._may_be_out_of_range or self.listed.partition.log_id != self._log_id):
             self._check_position()
             return None
-        limit = self.listed.drain_end if self._until is None else self._until.offset
+        limit = self.listed.drain_end if self._replay_end is None else self._replay_end.offset
         if limit is not None and self._offset >= limit:
             self.is_pending = False
             return None
@@ -279,7 +283,7 @@ class MessagePartition(PartitionReader["Columns"]):
         if result is ReadStatus.PENDING:
             return None
         if result is ReadStatus.OUT_OF_RANGE:
-            self._is_doubted = True
+            self._may_be_out_of_range = True
             return None
         confirmed_s = time.monotonic() - age_s
         if confirmed_s > self._confirmed_s:
@@ -302,13 +306,13 @@ class MessagePartition(PartitionReader["Columns"]):
         self._is_assigned = False
         self._unread = None
         if self._position.is_in(partition):
-            self._is_doubted = False
+            self._may_be_out_of_range = False
             self.listed = self.listed._replace(partition=partition)
             return
         gap = describe_gap(self._url, self._position, partition)
-        if self._until is not None and self.listed.skips_gaps:
+        if self._replay_end is not None and self.listed.skips_gaps:
             has_expired = partition.log_id == self._log_id and self._offset < partition.first
-            self._offset = min(partition.first, self._until.offset) if has_expired else self._until.offset
+            self._offset = min(partition.first, self._replay_end.offset) if has_expired else self._replay_end.offset
             return
         if not self.listed.skips_gaps:
             raise InputError(f"{gap}: continue without the missing messages with on_gap='skip', or use a new state")
@@ -321,26 +325,26 @@ class MessagePartition(PartitionReader["Columns"]):
         self._log_id = partition.log_id
         self._offset = partition.end if is_truncated else partition.first
         self._start = self._offset
-        self._is_doubted = False
+        self._may_be_out_of_range = False
         self.listed = self.listed._replace(partition=partition)
-        self._shared.place.tell(Jumped(), False)
+        self._shared.context.tell(Jumped(), False)
 
     # ---- replay
 
     def begin_replay(self, position: bytes, jumps: Iterable[tuple[bytes, int]]) -> None:
-        self._until = offset_position(position)
+        self._replay_end = offset_position(position)
 
     def end_replay(self, *, is_finished: bool) -> None:
-        until = self._until
+        until = self._replay_end
         assert until is not None
         if until.log_id != self._log_id or not self._offset <= until.offset <= self._fetched_to:
             self._is_assigned = False
             self._unread = None
-            self._is_doubted = not until.is_in(self.listed.partition)
+            self._may_be_out_of_range = not until.is_in(self.listed.partition)
         self._log_id = until.log_id
         self._offset = until.offset
         self._start = until.start
-        self._until = None
+        self._replay_end = None
 
 
 def describe_gap(url: str, position: OffsetPosition, partition: SourcePartition) -> str:

@@ -24,7 +24,7 @@ RETRY_S = 0.25
 """The pause after a call has raised :class:`mrcore.Unavailable`."""
 SILENCE_S = 1.0
 """After this many seconds without a message, the partitions are listed to check that the range still exists."""
-_AGAIN = "run the job again, without resuming it"
+_RERUN_REMEDY = "run the job again, without resuming it"
 
 
 class RangeReader:
@@ -92,7 +92,7 @@ class _Cursor:
         self, source: StreamSource, whole: MessageRange, offsets: range, memory: int, stack: contextlib.ExitStack
     ) -> None:
         self._source = source
-        self._whole = whole
+        self._range = whole
         self._stop = offsets.stop
         self._memory = memory
         self._stack = stack
@@ -108,9 +108,9 @@ class _Cursor:
             self._stack.callback(call_source, self._reader, "close", self._reader.close)
         reader = self._reader
         if not self._is_assigned:
-            call_source(reader, "assign", lambda: reader.assign(self._whole.name, self.offset))
+            call_source(reader, "assign", lambda: reader.assign(self._range.name, self.offset))
             self._is_assigned = True
-        result = call_source(reader, "read", lambda: reader.read(self._whole.name))
+        result = call_source(reader, "read", lambda: reader.read(self._range.name))
         if isinstance(result, ReadStatus):
             return result
         messages = checked_messages(reader, result, self.offset)
@@ -123,8 +123,8 @@ class _Cursor:
 
     def check_position(self, status: ReadStatus) -> None:
         """Raises InputError unless the partition still has the rest of the range."""
-        partitions = listed_again(self._source, self._whole, self.url)
-        partition = check_log(self._whole, self.url, partitions)
+        partitions = listed_again(self._source, self._range, self.url)
+        partition = check_log(self._range, self.url, partitions)
         if self.offset < partition.first:
             raise InputError(
                 f"messages have expired: {shown(self.url)}: the job reads from offset {self.offset}, but the "
@@ -141,13 +141,13 @@ def listed_again(source: StreamSource, span: MessageRange, url: str) -> dict[str
     try:
         return list_partitions(source)
     except InputError as error:
-        raise InputError(f"the job reads {_wanted(span, url)}, which is gone: {error}") from None
+        raise InputError(f"the job reads {_describe_range(span, url)}, which is gone: {error}") from None
 
 
 def check_log(span: MessageRange, url: str, listed: Mapping[str, SourcePartition]) -> SourcePartition:
     """Returns the partition of a range. Raises InputError if it was removed, recreated or truncated."""
     partition = listed.get(url)
-    job_reads = f"the job reads {_wanted(span, url)}"
+    job_reads = f"the job reads {_describe_range(span, url)}"
     if partition is None:
         raise InputError(
             f"{job_reads}, but that partition is missing, and the source has only {len(listed):,} other partitions: "
@@ -156,11 +156,11 @@ def check_log(span: MessageRange, url: str, listed: Mapping[str, SourcePartition
     if partition.log_id != span.log_id:
         raise InputError(
             f"a log was deleted and created again, or is on another server: {job_reads} with ID {span.log_id}, but its "
-            f"ID is {partition.log_id}, and it has {_offsets_of(partition)}: {_AGAIN}"
+            f"ID is {partition.log_id}, and it has {_offsets_of(partition)}: {_RERUN_REMEDY}"
         )
     if partition.end < span.end:
         raise InputError(
-            f"a log was truncated or restored: {job_reads}, but the partition has {_offsets_of(partition)}: {_AGAIN}"
+            f"a log was truncated or restored: {job_reads}, but the partition has {_offsets_of(partition)}: {_RERUN_REMEDY}"
         )
     return partition
 
@@ -170,7 +170,7 @@ def unavailable(reason: str, patience_s: float) -> InputUnavailableError:
     return local_fault(InputUnavailableError(f"gave up after {patience_s:.0f} s: {reason}"))
 
 
-def _wanted(span: MessageRange, url: str) -> str:
+def _describe_range(span: MessageRange, url: str) -> str:
     return f"offsets {span.start} to {span.end - 1} of {shown(url)}"
 
 

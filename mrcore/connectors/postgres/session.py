@@ -41,7 +41,7 @@ set_config('intervalstyle', 'postgres', true), set_config('standard_conforming_s
 set_config('idle_in_transaction_session_timeout', '60s', true),
 case when current_setting('synchronous_commit') = 'off' then set_config('synchronous_commit', 'on', true) end"""
 
-_IS_AT_WORK = """select count(*) from pg_stat_activity
+_IS_BACKEND_ACTIVE = """select count(*) from pg_stat_activity
 where pid = %s and state = 'active' and coalesce(wait_event_type, '') <> all(%s)"""
 
 _TRANSIENT = ("08", "40001", "40P01", "53100", "53200", "53300", "55P03", "57P0", "25006", "25P03", "25P04")
@@ -171,8 +171,8 @@ class Session:
     def _failure(self, error: Any) -> MrcoreError:
         """Returns the mrcore error for a psycopg error, and sets ``row_fault`` if a row may have caused it."""
         code = error.sqlstate or ""
-        message = one_line(self._watchdog.verdict or error.diag.message_primary or error)
-        if self._watchdog.verdict or code.startswith(_TRANSIENT) or (not code and self._connection.closed):
+        message = one_line(self._watchdog.abort_reason or error.diag.message_primary or error)
+        if self._watchdog.abort_reason or code.startswith(_TRANSIENT) or (not code and self._connection.closed):
             return Unavailable(f"PostgreSQL is unavailable: {self._address}: {shown(message)}")
         if not code and isinstance(error, import_psycopg().OperationalError):
             return Unavailable(f"lost the connection to PostgreSQL: {self._address}: {shown(message)}")
@@ -187,7 +187,7 @@ class _Watchdog:
 
     Attributes:
         backend: the process ID of the connection's backend on the server.
-        verdict: the reason for the shutdown; empty if there was none.
+        abort_reason: the reason for the shutdown; empty if there was none.
     """
 
     def __init__(self, address: Address, connection: Any, context: SinkContext) -> None:
@@ -195,10 +195,10 @@ class _Watchdog:
         self.backend = connection.info.backend_pid
         self._socket = socket.socket(fileno=os.dup(connection.fileno()))  # libpq may close its descriptor at any time
         self._context = context
-        self._since_s: float | None = None  # when the current request last made progress; None between requests
+        self._last_progress_s: float | None = None  # when the current request last made progress; None between requests
         self._lock = threading.Lock()
         self._is_closed = threading.Event()
-        self.verdict = ""
+        self.abort_reason = ""
         threading.Thread(target=self._watch, name="mrcore-postgres-watchdog", daemon=True).start()
 
     @contextlib.contextmanager
@@ -207,27 +207,27 @@ class _Watchdog:
         try:
             yield
         finally:
-            self._since_s = None
+            self._last_progress_s = None
 
     def note_progress(self) -> None:
-        self._since_s = time.monotonic()
+        self._last_progress_s = time.monotonic()
 
     def _watch(self) -> None:
         """Runs the watchdog thread: probes the server when a request stalls, and aborts if the probe hangs too."""
         probed_s = 0.0
         probe: threading.Thread | None = None
         while not self._is_closed.wait(POLL_S):
-            since_s = self._since_s
+            since_s = self._last_progress_s
             if since_s is None:
                 continue
             now_s = time.monotonic()
             is_stopping = self._context.should_give_up()
             if is_stopping and self._context.is_batch:
-                self._cut("the job was cancelled")
+                self._abort_connection("the job was cancelled")
             elif now_s - max(since_s, probed_s) >= (STOPPING_SILENCE_S if is_stopping else SILENCE_S):
                 probed_s = now_s
                 if probe is not None and probe.is_alive():
-                    self._cut("no answer to the request, or on a new connection")
+                    self._abort_connection("no answer to the request, or on a new connection")
                     continue
                 probe = threading.Thread(target=self._probe, args=(since_s, is_stopping), daemon=True)
                 probe.start()
@@ -238,7 +238,7 @@ class _Watchdog:
         try:
             with self._address.connect() as connection:
                 for _ in range(4):  # a slow network makes a server wait for its client now and then
-                    if connection.execute(_IS_AT_WORK, arguments).fetchone()[0] or self._is_closed.wait(POLL_S):
+                    if connection.execute(_IS_BACKEND_ACTIVE, arguments).fetchone()[0] or self._is_closed.wait(POLL_S):
                         return
         except SilentServer:
             pass
@@ -246,12 +246,12 @@ class _Watchdog:
         except (MrcoreError, import_psycopg().Error):
             if not is_stopping:
                 return
-        if self._since_s == since_s:
-            self._cut(f"no answer for {time.monotonic() - since_s:.0f} s")
+        if self._last_progress_s == since_s:
+            self._abort_connection(f"no answer for {time.monotonic() - since_s:.0f} s")
 
-    def _cut(self, reason: str) -> None:
+    def _abort_connection(self, reason: str) -> None:
         with self._lock, contextlib.suppress(OSError):
-            self.verdict = reason
+            self.abort_reason = reason
             self._socket.shutdown(socket.SHUT_RDWR)
 
     def close(self) -> None:

@@ -125,7 +125,7 @@ class PostgresSink(StreamSink):
         is_new = table is None
         if table is None:
             table = self._create(session)
-        self._fit(table)
+        self._build_statements(table)
         self._cursor = StoredCursor(session, table.name.schema, self._stream_id)
         self._cursor.create_table()
         cursor = self._cursor.read()
@@ -136,7 +136,7 @@ class PostgresSink(StreamSink):
             )
         return cursor
 
-    def _fit(self, table: Table) -> None:
+    def _build_statements(self, table: Table) -> None:
         """Builds the statements for a table's definition. Raises UsageError if the rows cannot be written to it."""
         self._table_version = None
         self._statements = Statements(table, self._layout, self._place, is_batch=self._context.is_batch)
@@ -203,7 +203,7 @@ class PostgresSink(StreamSink):
         table = statements.table if version == self._table_version else read_table(session, name)
         assert table is not None
         if has_changed := table != statements.table:
-            self._fit(table)
+            self._build_statements(table)
             session.run(f"drop table if exists {statements.staging}, {self._statements.staging}")
         self._table_version = version
         if (has_changed or not staging) and not self._statements.is_direct:

@@ -75,7 +75,7 @@ class Statements:
         self._number = quoted(prefix)
         self._is_deleted = quoted(f"{prefix}_deleted")
         self._replaces = quoted(f"{prefix}_replaces")  # without the conversion to the table's type
-        self.has_null_key = _has_null_key(table, layout, place) if layout.key else ""
+        self.has_null_key = _null_key_condition(table, layout, place) if layout.key else ""
         self.needs_single_rows = bool(layout.delete) and table.cascades_to_itself
         # COPY refuses a table with row-level security.
         self.is_direct = not layout.key and not any(self._conversions.values()) and table.policies is None
@@ -232,7 +232,7 @@ def _named(names: Sequence[str]) -> str:
     return ", ".join(map(repr, names))
 
 
-def _has_null_key(table: Table, layout: RowLayout, place: str) -> str:
+def _null_key_condition(table: Table, layout: RowLayout, place: str) -> str:
     """Returns the SQL condition for a staged row with a null key that the table's index cannot match, or ``""``.
 
     Raises:

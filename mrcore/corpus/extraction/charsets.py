@@ -89,14 +89,14 @@ class PageDecoder:
         for charset in charsets:
             if html := _nearly_fitting(page.body, charset):
                 return html, charset
-        is_guessed = not next(self._stated(page), "")
+        is_guessed = not next(self._declared_charsets(page), "")
         charset = charsets[-1] if is_guessed else charsets[0]
         return _with_replacements(page.body, charset), charset
 
     def _charsets(self, page: Page) -> Iterator[str]:
         """Yields the charsets to try, lazily, because the first one decodes most pages."""
         is_stated = False
-        for charset in self._stated(page):
+        for charset in self._declared_charsets(page):
             is_stated = True
             yield charset
         if is_stated:
@@ -109,7 +109,7 @@ class PageDecoder:
                 yield charset
         yield codecs.lookup(self._guess(page.body)).name
 
-    def _stated(self, page: Page) -> Iterator[str]:
+    def _declared_charsets(self, page: Page) -> Iterator[str]:
         """Yields the charsets declared by the byte order mark, the HTTP header, a meta tag and the XML declaration."""
         head = page.body[:_PRESCAN_BYTES]
         if bom_charset := _MARKS.get(head[:2]) or _MARKS.get(head[:3]):

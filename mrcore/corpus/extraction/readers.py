@@ -19,7 +19,7 @@ from mrcore.corpus.extraction.charsets import check_readable
 from mrcore.corpus.extraction.html_text import HtmlExtractor, PageTooLarge
 from mrcore.corpus.extraction.removals import CONTENT_MAX, RemovedPage
 from mrcore.corpus.extraction.responses import header_value, is_page, states_html
-from mrcore.corpus.extraction.segments import joined
+from mrcore.corpus.extraction.segments import join_segments
 from mrcore.corpus.extraction.warc_records import READ_BYTES, TRUNCATED, WarcRecords
 from mrcore.corpus.job import EXTRACTION_BYTES, FRAME
 from mrcore.corpus.lines import FAULTS, NOT_UTF8, WINDOW
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from mrcore.corpus.extraction.warc_records import Record
     from mrcore.corpus.scan import Scan
     from mrcore.engine.spec import Span
-    from mrcore.formats.codecs.decompression import Reading
+    from mrcore.formats.codecs.decompression import ReadInto
 
 FILE_MAX = 128 * MIB  # the limit for a whole file; even with escapes, its JSON line stays below the line limit
 _SMALL_FILE = MIB  # files up to this size are read in one call
@@ -112,10 +112,10 @@ class WarcReader(_ExtractingReader):
     def batches(self, progress: Callable[[int], None]) -> Iterator[None]:
         """Refills the batch and yields, until the file ends."""
         span = self._span
-        with contextlib.closing(_Text(span)) as text:
+        with contextlib.closing(_DecompressedFile(span)) as text:
             records = WarcRecords(text.readinto, self._window, self._skip, _is_text)
             reported = 0
-            for record in joined(self._sound(records)):
+            for record in join_segments(self._valid_records(records)):
                 if record.type in (b"conversion", b"continuation") or is_page(record):
                     self._add_record(record)
                 if self._used >= WINDOW:
@@ -123,7 +123,7 @@ class WarcReader(_ExtractingReader):
                 if text.packed_bytes > reported:
                     progress((text.packed_bytes - reported) * (span.planned_bytes or 0) // span.size)
                     reported = text.packed_bytes
-            if text.is_cut and not self._has_fault_at_end:  # the compressed data ends between two records
+            if text.is_truncated and not self._has_fault_at_end:  # the compressed data ends between two records
                 self._skip(records.offset, TRUNCATED)
             self._scan.count_bytes(records.offset)
         yield from self._flush()
@@ -132,7 +132,7 @@ class WarcReader(_ExtractingReader):
         self._has_fault_at_end = True
         self._scan.skip_input(self._span.path, offset, fault)
 
-    def _sound(self, records: WarcRecords) -> Iterator[Record]:
+    def _valid_records(self, records: WarcRecords) -> Iterator[Record]:
         """Yields the well-formed records, clearing ``_has_fault_at_end`` at each one."""
         for record in records:
             self._has_fault_at_end = False
@@ -191,12 +191,12 @@ def _is_text(record: Record) -> bool:
     return record.type == b"conversion" or states_html(record)
 
 
-class _Text:
+class _DecompressedFile:
     """Reads the decompressed bytes of a file, tolerating truncation.
 
     Attributes:
         packed_bytes: the number of compressed bytes read so far.
-        is_cut: the compressed data is truncated.
+        is_truncated: the compressed data is truncated.
     """
 
     def __init__(self, span: Span) -> None:
@@ -204,10 +204,10 @@ class _Text:
         self._opened = contextlib.ExitStack()
         self._delivered = 0
         self.packed_bytes = 0
-        self.is_cut = False
+        self.is_truncated = False
         self._read = self._open()
 
-    def _open(self) -> Reading:
+    def _open(self) -> ReadInto:
         """Opens the file at its start, and returns a function that reads decompressed bytes into a buffer."""
         span = self._span
         fd = self._opened.enter_context(open_input(span.original, span.state))
@@ -224,17 +224,21 @@ class _Text:
             self.packed_bytes = max(self.packed_bytes, consumed)
             return count
 
-        return Decompressor(read, packing, span.path, may_grow=self.is_cut, looks=False).readinto if packing else read
+        return (
+            Decompressor(read, packing, span.path, may_grow=self.is_truncated, looks=False).readinto
+            if packing
+            else read
+        )
 
     def readinto(self, view: memoryview) -> int:
         """Reads into the buffer and returns the number of bytes, or 0 at the end."""
         try:
             count = self._read(view)
         except InputError as error:
-            if self.is_cut or not isinstance(error.__cause__, EOFError):
+            if self.is_truncated or not isinstance(error.__cause__, EOFError):
                 raise
             # The fast gzip reader loses the last bytes before a truncation, so restart with the tolerant reader.
-            self.is_cut = True
+            self.is_truncated = True
             self._opened.close()
             self._read = self._open()
             bytes_to_skip = self._delivered
@@ -295,7 +299,7 @@ class FilesReader(_ExtractingReader):
             return None
         return _first_fault(text), FAULTS[NOT_UTF8]
 
-    def _read_all(self, read: Reading) -> memoryview:
+    def _read_all(self, read: ReadInto) -> memoryview:
         """Returns the contents of a file, stopping early once they exceed ``FILE_MAX``."""
         size = 0
         while size <= FILE_MAX:

@@ -15,11 +15,11 @@ if TYPE_CHECKING:
 
     from mrcore.corpus.extraction.warc_records import Record
 
-_HELD_MAX = CONTENT_MAX + MIB  # the total bytes of incomplete records; above this, the oldest is abandoned
+_BUFFERED_BYTES_MAX = CONTENT_MAX + MIB  # the total bytes of incomplete records; above this, the oldest is abandoned
 _SEGMENT_BYTES = 1024  # the memory charged for a segment's Python objects
 
 
-def joined(records: Iterable[Record]) -> Iterator[Record]:
+def join_segments(records: Iterable[Record]) -> Iterator[Record]:
     """Yields the records, replacing the segments of a record with the whole record once all have arrived.
 
     Incomplete records are yielded at the end, or when the buffer overflows, without content and with ``segment`` still
@@ -40,7 +40,7 @@ def joined(records: Iterable[Record]) -> Iterator[Record]:
             yield incomplete.pop(origin).record()
             continue
         held_bytes += segments.held_bytes
-        while held_bytes > _HELD_MAX:
+        while held_bytes > _BUFFERED_BYTES_MAX:
             oldest = incomplete.pop(next(iter(incomplete)))
             held_bytes -= oldest.held_bytes
             yield oldest.record()

@@ -19,7 +19,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from mrcore.formats.codecs.decompression import Reading
+    from mrcore.formats.codecs.decompression import ReadInto
     from mrcore.kernels.corpus.documents import Arena
 
 HEADER_BYTES = 64 * KIB  # the read-ahead; only a header with a huge URL needs more
@@ -82,7 +82,7 @@ class WarcRecords:
 
     def __init__(
         self,
-        read: Reading,
+        read: ReadInto,
         window: Arena,
         on_fault: Callable[[int, tuple[str, str]], None],
         is_text: Callable[[Record], bool],

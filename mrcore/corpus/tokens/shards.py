@@ -52,16 +52,16 @@ def _next_value(records: Iterator[tuple[bytes, bytes]]) -> bytes:
     return record[1]
 
 
-def _cell(text: str) -> bytes:
+def _csv_field(text: str) -> bytes:
     """Returns a text as a CSV field, quoted if necessary."""
     encoded = text.encode(errors="backslashreplace")
     return b'"%b"' % encoded.replace(b'"', b'""') if _NEEDS_QUOTES.search(encoded) else encoded
 
 
-def _id_cell(raw_id: bytes) -> bytes:
+def _id_csv_field(raw_id: bytes) -> bytes:
     """Returns a document's id, given as raw JSON, as a CSV field."""
     value = value_of(raw_id)
-    return b"" if value is None else _cell(value if isinstance(value, str) else json.dumps(value))
+    return b"" if value is None else _csv_field(value if isinstance(value, str) else json.dumps(value))
 
 
 def _order(task: Task, step: Tokenize) -> None:
@@ -71,9 +71,9 @@ def _order(task: Task, step: Tokenize) -> None:
     places = msgspec.msgpack.decode(task.sealed("places"))
     # Skip reference files, whose names are followed by a flag.
     spans = [span for span in places if span[2].endswith(b'"')]
-    files = [(first, rows_before + 1, _cell(json.loads(name))) for first, rows_before, name in spans]
-    blocks = BlockWriter(task.writer, task.spec.task, width, start, end, files, _id_cell)
-    task.found["sizes"] = blocks.write(task.records("runs"))
+    files = [(first, rows_before + 1, _csv_field(json.loads(name))) for first, rows_before, name in spans]
+    blocks = BlockWriter(task.writer, task.spec.task, width, start, end, files, _id_csv_field)
+    task.result_fields["sizes"] = blocks.write(task.records("runs"))
 
 
 def _blocks(task: Task, stream: int) -> Iterator[bytes]:

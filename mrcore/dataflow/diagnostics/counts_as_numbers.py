@@ -5,7 +5,9 @@ from __future__ import annotations
 from mrcore.dataflow.arguments import warn
 from mrcore.plan import nodes
 
-COUNTS_ARE_NO_TOTAL = "count() counts each distinct element, and returns a dataset: for the total number, write size()"
+COUNT_IS_NOT_SIZE_MESSAGE = (
+    "count() counts each distinct element, and returns a dataset: for the total number, write size()"
+)
 
 
 def is_counts(plan: nodes.Node) -> bool:
@@ -19,7 +21,7 @@ def warn_of_comparison(plan: nodes.Node) -> None:
     This is not an error, because the ``in`` operator compares arbitrary objects.
     """
     if is_counts(plan):
-        warn(f"a dataset never equals a number: {COUNTS_ARE_NO_TOTAL}")
+        warn(f"a dataset never equals a number: {COUNT_IS_NOT_SIZE_MESSAGE}")
 
 
 def warn_of_condition(plan: nodes.Node) -> None:

@@ -16,12 +16,12 @@ if TYPE_CHECKING:
 
 FRAMEWORKS = ("mrjob", "pydoop", "dumbo", "luigi", "hadoopy")
 
-_PORTS = {
+_PORTED_SIGNATURES = {
     "mapper": "map(self, record, ctx)",
     "combiner": "combine(self, key, values, ctx)",
     "reducer": "reduce(self, key, values, ctx)",
 }
-_JOB_METHODS = (*_PORTS, "map", "reduce", "steps")
+_JOB_METHODS = (*_PORTED_SIGNATURES, "map", "reduce", "steps")
 _NEW_CLASS = (
     "write a class derived from mr.MapReduce, with encoding = 'utf-8', whose map(self, record, ctx) and "
     "reduce(self, key, values, ctx) yield (key, value) pairs"
@@ -80,13 +80,13 @@ def _remedy(framework: str, methods: Collection[str]) -> str:
     if framework not in ("", "mrjob", "luigi") or not ("mapper" in methods or (not framework and "map" in methods)):
         remedy = _NEW_CLASS
     elif "mapper" in methods:
-        renames = [f"{old}() to {new}" for old, new in _PORTS.items() if old in methods]
+        renames = [f"{old}() to {new}" for old, new in _PORTED_SIGNATURES.items() if old in methods]
         in_place_of = f" in place of {framework}" if framework else ""
         remedy = (
             f"derive the class from mr.MapReduce{in_place_of}, set encoding = 'utf-8', and change {', '.join(renames)}"
         )
     else:
-        signatures = [new for new in _PORTS.values() if new.partition("(")[0] in methods]
+        signatures = [new for new in _PORTED_SIGNATURES.values() if new.partition("(")[0] in methods]
         remedy = f"derive it from mr.MapReduce, with {' and '.join(signatures)}"
     if "steps" in methods:
         remedy += "; give each step a class, and chain them: mr.read_text(paths).map_reduce(A).map_reduce(B)"

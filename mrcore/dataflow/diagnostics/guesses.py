@@ -36,16 +36,16 @@ def unknown_name(kind: str, name: str, attributes: Iterable[str], elements: str 
     remedy = _rdd_remedy(name, elements) if kind == "a dataset" else None
     has_no_rows = kind == "a dataset" and elements != "rows"
     if not (has_no_rows and name == "to_dict"):  # the remedy for to_dict in NAMES applies only to rows
-        remedy = remedy or _looked_up(NAMES[kind], name)
+        remedy = remedy or _remedy_by_name(NAMES[kind], name)
     snake = _snake_case(name)
     if remedy is None and (
         equivalents := [attribute for attribute in public if attribute.replace("_", "") == snake.replace("_", "")]
     ):
         remedy = f"write {equivalents[0]}"
     if remedy is None and snake != name:
-        remedy = _looked_up(NAMES[kind], snake)
+        remedy = _remedy_by_name(NAMES[kind], snake)
     if has_no_rows:
-        fallback = _matched(text_remedies.OF_ELEMENTS, snake) or text_remedies.OTHER_OF_ELEMENTS
+        fallback = _remedy_by_pattern(text_remedies.OF_ELEMENTS, snake) or text_remedies.OTHER_OF_ELEMENTS
     else:
         fallback = (_function_remedy(snake) if kind == "mrcore" else None) or NAMES[kind]["*"]
     ending = f": {remedy}" if remedy else did_you_mean(name, public, fallback)
@@ -56,18 +56,18 @@ def unknown_name(kind: str, name: str, attributes: Iterable[str], elements: str 
 
 def _function_remedy(name: str) -> str | None:
     """Returns the remedy for a nonexistent function ``mr.NAME`` that sounds like a text operation, or None."""
-    if (remedy := _matched(text_remedies.OF_TEXT, name)) is not None:
-        return _after("mr.read_text(path)", remedy)
+    if (remedy := _remedy_by_pattern(text_remedies.OF_TEXT, name)) is not None:
+        return _prepend_step("mr.read_text(path)", remedy)
     if name in ("words", "ngrams", "index", "top", "sort", "dedup", "filter", "flat_map", "reduce", "join"):
         return f"it is a method of datasets: write mr.read_text(path).{name}(...)"
-    return _matched(text_remedies.OF_MODULE, name)
+    return _remedy_by_pattern(text_remedies.OF_MODULE, name)
 
 
 def _snake_case(name: str) -> str:
     return re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
 
 
-def _matched(remedies: Mapping[str, str], name: str) -> str | None:
+def _remedy_by_pattern(remedies: Mapping[str, str], name: str) -> str | None:
     """Returns the remedy for a name or ``function.keyword`` from a table keyed by regular expressions, or None."""
     for pattern, remedy in remedies.items():
         if re.fullmatch(pattern, name):
@@ -84,17 +84,17 @@ def _rdd_remedy(name: str, elements: str | None) -> str | None:
     matches = [spelling for spelling in spellings if spelling.replace("_", "").lower() == name.replace("_", "").lower()]
     name = name if name in matches or not matches else matches[0]
     specific_remedies = {"rows": rdd.OF_ROWS, "text": rdd.OF_TEXT, "pairs": rdd.OF_KNOWN_PAIRS}.get(elements or "", {})
-    if (remedy := _looked_up(specific_remedies, name)) is not None:
+    if (remedy := _remedy_by_name(specific_remedies, name)) is not None:
         return remedy
-    if (remedy := _looked_up(rdd.OF_PAIRS, name)) is not None:
+    if (remedy := _remedy_by_name(rdd.OF_PAIRS, name)) is not None:
         needs_keys = elements in ("rows", "text")
-        return f"it takes pairs, not {elements}; {_after('key_by(g)', remedy)}" if needs_keys else remedy
-    if (remedy := _looked_up(rdd.OF_ELEMENTS, name)) is not None and elements and name in rdd.FOR_NUMBERS:
-        return _after("map(float)" if elements == "text" else "values()", remedy)
+        return f"it takes pairs, not {elements}; {_prepend_step('key_by(g)', remedy)}" if needs_keys else remedy
+    if (remedy := _remedy_by_name(rdd.OF_ELEMENTS, name)) is not None and elements and name in rdd.FOR_NUMBERS:
+        return _prepend_step("map(float)" if elements == "text" else "values()", remedy)
     return remedy
 
 
-def _after(step: str, remedy: str) -> str:
+def _prepend_step(step: str, remedy: str) -> str:
     """Returns the remedy with ``step``, such as ``key_by(g)``, inserted before the calls that it suggests."""
     remedy = remedy.replace("(other", f"(other.{step}")
     if "dataset." in remedy:
@@ -102,7 +102,7 @@ def _after(step: str, remedy: str) -> str:
     return remedy.replace("write ", f"write {step}.")
 
 
-def _looked_up(remedies: Mapping[str, str], name: str) -> str | None:
+def _remedy_by_name(remedies: Mapping[str, str], name: str) -> str | None:
     """Returns the remedy for a name from a table keyed by space-separated lists of names, or None."""
     return next((remedy.replace("NAME", name) for names, remedy in remedies.items() if name in names.split()), None)
 
@@ -134,7 +134,7 @@ def wrong_call(
             arguments[0], "columns"
         ):
             return argument_of_statistic(function.__name__, arguments[1])
-        usage = _looked_up(POSITIONAL, function.__name__) or usage
+        usage = _remedy_by_name(POSITIONAL, function.__name__) or usage
     return CallError(f"{error}: {usage}")
 
 
@@ -170,8 +170,8 @@ def unknown_field(executor: str, name: str, fields: Sequence[str]) -> CallError:
 def argument_remedy(function: str, name: str) -> str | None:
     """Returns advice for a well-known keyword of another library that ``function`` does not accept, or None."""
     return (
-        _looked_up(ARGUMENTS, f"{function}.{name}")
-        or _looked_up(ARGUMENTS, name)
-        or _matched(text_remedies.OF_ARGUMENTS, f"{function}.{_snake_case(name)}")
-        or _matched(text_remedies.OF_ARGUMENTS, _snake_case(name))
+        _remedy_by_name(ARGUMENTS, f"{function}.{name}")
+        or _remedy_by_name(ARGUMENTS, name)
+        or _remedy_by_pattern(text_remedies.OF_ARGUMENTS, f"{function}.{_snake_case(name)}")
+        or _remedy_by_pattern(text_remedies.OF_ARGUMENTS, _snake_case(name))
     )

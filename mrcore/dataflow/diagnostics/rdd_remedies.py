@@ -8,7 +8,7 @@ dataset, unless it mentions ``dataset`` or begins with ``mr.``.
 from __future__ import annotations
 
 _HASH = "zlib.crc32(repr(x).encode())"
-_MARKED = "key_by(lambda x: x)"
+_KEY_BY_IDENTITY = "key_by(lambda x: x)"
 _PARTITIONS = "mrcore chooses the partitions, so leave it out; for 4 part files, write"
 _NO_SETTING = "mrcore has no such setting, so leave it out"
 
@@ -55,8 +55,8 @@ OF_ELEMENTS = {
     "sampleStdev": "write std(ddof=1)",
     "sampleVariance": "write var(ddof=1)",
     "cartesian product": "write join(other, how='cross')",
-    "subtract": f"write {_MARKED}.join(other.{_MARKED}, how='anti').keys()",
-    "intersection": f"write {_MARKED}.join(other.{_MARKED}, how='semi').keys().distinct()",
+    "subtract": f"write {_KEY_BY_IDENTITY}.join(other.{_KEY_BY_IDENTITY}, how='anti').keys()",
+    "intersection": f"write {_KEY_BY_IDENTITY}.join(other.{_KEY_BY_IDENTITY}, how='semi').keys().distinct()",
     "zip": "write with_index().join(other.with_index()).values()",
     "zipWithIndex zipWithUniqueId": "write with_index().map(lambda pair: pair[::-1])",
     "random_sample": "write sample(0.1, seed=0)",

@@ -9,7 +9,9 @@ from __future__ import annotations
 from mrcore.dataflow.diagnostics.rdd_remedies import OF_MODULE
 from mrcore.dataflow.diagnostics.text_remedies import JOB_OF_FUNCTIONS
 
-_NONE = "mrcore has no equivalent: filter or aggregate the rows first, and continue with to_polars() or to_pandas()"
+_NO_EQUIVALENT = (
+    "mrcore has no equivalent: filter or aggregate the rows first, and continue with to_polars() or to_pandas()"
+)
 _BY_FUNCTION = "compute it with a function, as in with_columns(x=f), where f is defined as 'def f(row) -> str: ...'"
 _COUNTS = "write group_by('column').len().sort('len', descending=True)"
 
@@ -74,7 +76,7 @@ _DATASET = {
     "with_watermark": "write with_time('ts', disorder='5s')",
     "tumbling_window": "write with_time('ts').window(mr.Tumbling('1m'))",
     "to_topic": "write write_kafka(brokers, topic, state='DIR')",
-    "interpolate transpose T to_dummies upsample": _NONE,
+    "interpolate transpose T to_dummies upsample": _NO_EQUIVALENT,
     "*": "a column is mr.col('name'); help(mr.Dataset) lists the methods",
 }
 
@@ -99,7 +101,7 @@ _EXPRESSION = {
     "ffill bfill": "write forward_fill() or backward_fill()",
     "cumsum cummax cummin": "write cum_sum(), cum_max() or cum_min()",
     "rolling": "write rolling_mean(3), or rolling_mean_by('time', '1h') for a time window",
-    "interpolate cum_prod rolling_std ewm_mean": _NONE,
+    "interpolate cum_prod rolling_std ewm_mean": _NO_EQUIVALENT,
     "tolist collect": "write dataset['column'].to_list()",
     "map_elements map_batches apply map": _BY_FUNCTION,
     "replace_strict map_dict": "write replace({old: new}), or mr.when(...).then(...).otherwise(...)",

@@ -16,7 +16,7 @@ from typing import Any
 from mrcore.base.notes import note
 from mrcore.dataflow.arguments import warn
 from mrcore.plan import nodes
-from mrcore.plan.properties import element_type, maker_of
+from mrcore.plan.properties import element_type, producer_of
 
 STEPS_MAX = 8  # how many preceding plan steps are analyzed to infer the type of a function's argument
 
@@ -45,7 +45,7 @@ _CHECKED = ("CONTAINS_OP", "COMPARE_OP", "CALL")  # the instructions that can co
 
 def check_function(method: str, plan: nodes.Node, function: object) -> None:
     """Warns the user if the elements of ``plan`` are bytes and the function passed to ``method`` treats them as str."""
-    if (element := _element_of(plan)) is _Kind.UNKNOWN or not (problem := _Trace(function, element).problem):
+    if (element := _element_of(plan)) is _Kind.UNKNOWN or not (problem := _BytecodeAnalysis(function, element).problem):
         return
     text = f"{method}() {problem}: pass encoding='utf-8' to read_text()"
     if method == "filter":
@@ -58,7 +58,7 @@ def _element_of(plan: nodes.Node, steps_left: int = STEPS_MAX) -> _Kind:
     """Infers the abstract type of a plan's elements by analyzing up to ``steps_left`` preceding steps."""
     if element_type(plan) == "bytes":
         return _Kind.BYTES
-    producer = maker_of(plan)
+    producer = producer_of(plan)
     if not steps_left or not isinstance(producer, nodes.Sort | nodes.Group | nodes.Apply):
         return _Kind.UNKNOWN
     element = _element_of(producer.input, steps_left - 1)
@@ -67,13 +67,13 @@ def _element_of(plan: nodes.Node, steps_left: int = STEPS_MAX) -> _Kind:
     if isinstance(producer, nodes.Group):
         input_kind_for_bytes_key = _Kind.BYTES if isinstance(producer.aggregate, nodes.Counting) else _Kind.PAIR
         return _Kind.PAIR if element is input_kind_for_bytes_key and producer.reduce is None else _Kind.UNKNOWN
-    results = _Trace(producer.code, element).results
+    results = _BytecodeAnalysis(producer.code, element).results
     if producer.kind == "map" and len(results) == 1 and _Kind.FORMATTED not in results:
         return results.pop()
     return _Kind.BYTES if producer.kind == "flat_map" and results == {_Kind.LIST} else _Kind.UNKNOWN
 
 
-class _Trace:
+class _BytecodeAnalysis:
     """A single-pass abstract interpretation of a function whose argument has a known :class:`_Kind`.
 
     Attributes:
@@ -93,7 +93,7 @@ class _Trace:
             arguments.insert(0, _Kind.UNKNOWN if has_setup else function.__self__)
             function = function.__func__
         if type(function) is types.FunctionType:
-            self.results = self._read(function.__code__, _names_of(function, arguments))
+            self.results = self._analyze_code(function.__code__, _names_of(function, arguments))
         elif type(function) is types.MethodDescriptorType and function.__objclass__ is bytes:
             self.results = {self._call(_METHODS.get(function.__name__), [])}
         else:
@@ -101,7 +101,7 @@ class _Trace:
         if _Kind.FORMATTED in self.results and not self.problem:
             self.problem = "formats bytes, so its result has b'...' in it"
 
-    def _read(self, code: types.CodeType, names: dict[str, Any]) -> set[_Kind]:
+    def _analyze_code(self, code: types.CodeType, names: dict[str, Any]) -> set[_Kind]:
         """Tracks values through the variables, loops and comprehensions of ``code``. Returns its result kinds."""
         results: set[_Kind] = set()
         if "isinstance" in code.co_names:  # assume that the code handles both bytes and str
@@ -137,7 +137,7 @@ class _Trace:
                 iterable_kind = _kind_of(self._pop(1)[0])
                 if comprehension is not None:
                     known_names = {name: value for name, value in names.items() if name not in unknown}
-                    self._read(comprehension, known_names | {".0": iterable_kind})
+                    self._analyze_code(comprehension, known_names | {".0": iterable_kind})
                     comprehension = None
                 self._stack = [iterable_kind]
             elif operation == "FOR_ITER":

@@ -12,11 +12,11 @@ import html
 import itertools
 from typing import Any
 
-from mrcore.dataflow.diagnostics.counts_as_numbers import COUNTS_ARE_NO_TOTAL, is_counts
+from mrcore.dataflow.diagnostics.counts_as_numbers import COUNT_IS_NOT_SIZE_MESSAGE, is_counts
 from mrcore.dataflow.display.terminal_table import fit_table, terminal_width
 from mrcore.engine.functions import python_step
 from mrcore.engine.operators.text import Tokenize
-from mrcore.engine.scan.row_reader import MEMORY, Doubt, reader_of
+from mrcore.engine.scan.row_reader import MEMORY, UnverifiedRowError, reader_of
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import MrcoreError, shown
 from mrcore.formats.codecs.decompression import open_head, without_guess
@@ -50,8 +50,8 @@ CHARACTERS = 30
 HTML_ROWS = 10
 HTML_COLUMNS = 50
 HTML_CHARACTERS = 100
-WIDE = 60  # maximum characters per value in :func:`show_elements`
-BYTES = 64 << 10  # how much of a file a preview reads
+SHOW_CHARACTERS_MAX = 60  # maximum characters per value in :func:`show_elements`
+PREVIEW_BYTES = 64 << 10  # how much of a file a preview reads
 ITEMS = 1000  # how many elements of from_items() a preview reads
 PARQUET_BYTES = 16 << 20  # larger files are not previewed, because a row group may take long to read
 _NO_MATH = "tex2jax_ignore mathjax_ignore"  # Jupyter would typeset text between two dollar signs
@@ -64,7 +64,7 @@ def show_printed(plan: Node) -> str:
         return text
     if isinstance(plan, Limit | Sort):
         return f"{text}\nno job has run: collect() returns the elements as a list"
-    return f"{text}\n{COUNTS_ARE_NO_TOTAL}" if is_counts(plan) else text
+    return f"{text}\n{COUNT_IS_NOT_SIZE_MESSAGE}" if is_counts(plan) else text
 
 
 def show_text(plan: Node) -> str:
@@ -74,7 +74,7 @@ def show_text(plan: Node) -> str:
     if not columns:
         return calls
     rows = first_rows(plan, ROWS)
-    footer = _remarks(plan, rows, has_more=len(rows or ()) == ROWS)
+    footer = _footer_lines(plan, rows, has_more=len(rows or ()) == ROWS)
     if (width := terminal_width()) is not None:
         return "\n".join([calls, *fit_rows(columns, rows or (), width), *footer])
     lines = _lines(columns[:COLUMNS], rows or (), _cell)
@@ -93,8 +93,8 @@ def show_elements(plan: Node, elements: Sequence[Any]) -> str:
     if width is not None:
         return "\n".join(fit_table([[str(element)] for element in elements], width))
     if not columns:
-        return "\n".join(_aligned([[_cell(element, WIDE)] for element in elements]))
-    return "\n".join(_aligned(_lines(columns, elements, lambda value: _cell(value, WIDE))))
+        return "\n".join(_aligned([[_cell(element, SHOW_CHARACTERS_MAX)] for element in elements]))
+    return "\n".join(_aligned(_lines(columns, elements, lambda value: _cell(value, SHOW_CHARACTERS_MAX))))
 
 
 def fit_rows(columns: Sequence[Column], rows: Iterable[dict[str, Any]], width: int) -> list[str]:
@@ -111,7 +111,7 @@ def show_html(plan: Node) -> str:
     If they are too expensive to compute, it shows only the columns, and the call that would compute them.
     """
     elements = first_rows(plan, HTML_ROWS + 1)
-    footer = _remarks(plan, elements, has_more=len(elements or ()) > HTML_ROWS)
+    footer = _footer_lines(plan, elements, has_more=len(elements or ()) > HTML_ROWS)
     if len(elements or ()) <= HTML_ROWS and not _is_estimate(plan):  # the first bytes did not give enough rows
         from mrcore.dataflow.display.small_jobs import take_if_cheap
 
@@ -123,7 +123,7 @@ def show_html(plan: Node) -> str:
                     footer = ["no rows"]
         except MrcoreError as error:
             footer = [f"{type(error).__name__}: {error}"]
-    headers, rows = _parts(plan, (elements or [])[:HTML_ROWS])
+    headers, rows = _tabulate_elements(plan, (elements or [])[:HTML_ROWS])
     header_cells = [
         f"<th>{_escaped(name)}<br><small>{_escaped(kind)}</small></th>" for name, kind in headers[:HTML_COLUMNS]
     ]
@@ -139,7 +139,7 @@ def show_html(plan: Node) -> str:
     return f'<div class="{_NO_MATH}"><table>{lines}</table><small>{footer_html}</small></div>'
 
 
-def _parts(plan: Node, elements: Sequence[Any]) -> tuple[list[tuple[str, str]], list[Sequence[Any]]]:
+def _tabulate_elements(plan: Node, elements: Sequence[Any]) -> tuple[list[tuple[str, str]], list[Sequence[Any]]]:
     """Arranges any elements as a table. Returns the ``(name, type)`` of each column, and the values of each row."""
     if columns := columns_of(plan):
         names = [column.name for column in columns]
@@ -165,7 +165,7 @@ def _parts(plan: Node, elements: Sequence[Any]) -> tuple[list[tuple[str, str]], 
     return [(str(name), " | ".join(kind)) for name, kind in zip(names, type_names, strict=True)], rows
 
 
-def _remarks(plan: Node, preview_rows: Sequence[Any] | None, *, has_more: bool) -> list[str]:
+def _footer_lines(plan: Node, preview_rows: Sequence[Any] | None, *, has_more: bool) -> list[str]:
     """Returns the lines to print below a preview. ``preview_rows`` is None if computing them would need a job."""
     if _is_estimate(plan):
         return ["no job has run: size() gives the estimate"]
@@ -174,7 +174,7 @@ def _remarks(plan: Node, preview_rows: Sequence[Any] | None, *, has_more: bool) 
     if preview_rows is None:
         return [f"no job has run: take({ROWS}) gives the first rows"]
     if not preview_rows:
-        return [f"no row in the first {BYTES >> 10} KiB"]
+        return [f"no row in the first {PREVIEW_BYTES >> 10} KiB"]
     return ["..."] if has_more else []
 
 
@@ -234,7 +234,7 @@ def first_rows(plan: Node, count: int) -> list[Any] | None:
             steps.insert(0, step)
             (node,) = node.inputs
         if isinstance(node, Items):
-            return list(itertools.islice(_taken(node.items[:ITEMS], steps), count))
+            return list(itertools.islice(_apply_steps(node.items[:ITEMS], steps), count))
         if not isinstance(node, Table | Scan) or node.cut or (isinstance(node, Scan) and node.form is not None):
             return None
         if isinstance(node, DelimitedScan):
@@ -243,9 +243,9 @@ def first_rows(plan: Node, count: int) -> list[Any] | None:
         if not first_inputs or first_inputs[0].is_stream or first_inputs[0].state is None:
             return None
         with contextlib.closing(_elements(node, first_inputs[0])) as elements:
-            return list(itertools.islice(_taken(elements, steps), count))
+            return list(itertools.islice(_apply_steps(elements, steps), count))
     # Running the job will report the error.
-    except (MrcoreError, Doubt, ArithmeticError, LookupError, TypeError, ValueError):
+    except (MrcoreError, UnverifiedRowError, ArithmeticError, LookupError, TypeError, ValueError):
         return None
 
 
@@ -260,7 +260,7 @@ def _step_of(node: Node) -> Step | Limit | None:
     return None if step[0] == "map_record" else step
 
 
-def _taken(elements: Iterable[Any], steps: Iterable[Step | Limit]) -> Iterable[Any]:
+def _apply_steps(elements: Iterable[Any], steps: Iterable[Step | Limit]) -> Iterable[Any]:
     """Lazily applies limit, filter, map and flat-map steps to the elements."""
     for step in steps:
         if isinstance(step, Limit):
@@ -283,13 +283,13 @@ def _elements(node: Table | Scan, source: Input) -> Generator[Any, None, None]:
             yield from _rows(node, Span(source.path, 0, source.bytes, source.bytes, raw=True))
         return
     source = without_guess(source)
-    with open_head(source, BYTES, encoding) as text:
+    with open_head(source, PREVIEW_BYTES, encoding) as text:
         file = b"" if is_remote(source.path) and not (source.packing or encoding) else b"/proc/self/fd/%d" % text.fd
-        span = Span(source.path, 0, min(BYTES, text.size), text.size, raw=True, file=file)
+        span = Span(source.path, 0, min(PREVIEW_BYTES, text.size), text.size, raw=True, file=file)
         if isinstance(node, Table):
             yield from _rows(node, span)
             return
-        for line in read_at(text.fd, BYTES, 0).split(b"\n")[:-1]:
+        for line in read_at(text.fd, PREVIEW_BYTES, 0).split(b"\n")[:-1]:
             decoding = getattr(node.paths, "decoding", "")
             utf8 = decoded_lines(line, decoding) if decoding else line
             yield utf8.decode(node.encoding) if node.encoding else utf8

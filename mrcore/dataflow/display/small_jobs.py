@@ -46,14 +46,14 @@ def take_if_cheap(plan: nodes.Node, count: int) -> list[Any] | None:
     deadline_s = time.monotonic() + SECONDS_MAX
     try:
         with ignoring_lost_sorts():
-            if any(_multiplies(step, deadline_s) for step in steps if isinstance(step, nodes.Join)):
+            if any(_join_may_be_huge(step, deadline_s) for step in steps if isinstance(step, nodes.Join)):
                 return None
             return _run(nodes.Collect(plan, count), deadline_s).elements
     except (BudgetError, JobCancelledError):
         return None
 
 
-def _multiplies(join: nodes.Join, deadline_s: float) -> bool:
+def _join_may_be_huge(join: nodes.Join, deadline_s: float) -> bool:
     """Whether a join may produce far more rows than it reads. It runs counting jobs to find out.
 
     The deadline alone is not enough, because a task cannot be stopped while it joins the rows of one key.
@@ -70,10 +70,10 @@ def _multiplies(join: nodes.Join, deadline_s: float) -> bool:
 def _run(end: nodes.End, deadline_s: float) -> JobResult:
     """Runs a plan in this process, and cancels it when the monotonic clock passes the deadline."""
     options = options_of(EXECUTOR)
-    return run_ends(job_graph(end, options), options, [None], _Limited(deadline_s))[0]
+    return run_ends(job_graph(end, options), options, [None], _DeadlineControl(deadline_s))[0]
 
 
-class _Limited(JobControl):
+class _DeadlineControl(JobControl):
     """Cancels its job when the monotonic clock passes the deadline ``due_s``."""
 
     def __init__(self, due_s: float) -> None:

@@ -9,7 +9,7 @@ import os
 import sys
 
 from mrcore.errors import shown
-from mrcore.runtime.progress.status_line import COLUMNS, cells_of, fitting
+from mrcore.runtime.progress.status_line import COLUMNS, terminal_width_of, truncate_to_width
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ def fit_table(lines: Sequence[Sequence[str]], width: int, *, whole: Collection[i
         whole: the indices of columns, such as numbers, that are right-aligned, and omitted rather than truncated.
     """
     cells = [[printable(text[: 4 * width]) for text in line] for line in lines]
-    widths = [max(map(cells_of, column)) for column in zip(*cells, strict=True)]
+    widths = [max(map(terminal_width_of, column)) for column in zip(*cells, strict=True)]
     min_widths = [
         full_width if index in whole else min(full_width, NARROWEST) for index, full_width in enumerate(widths)
     ]
@@ -76,15 +76,15 @@ def printable(text: str) -> str:
 
 def cut(text: str, width: int) -> str:
     """Truncates a printable text to ``width`` terminal cells, and ends it with an ellipsis if it was too long."""
-    if cells_of(text) <= width:
+    if terminal_width_of(text) <= width:
         return text
-    return fitting(text, width - 1) + ("…" if printable("…") == "…" else "~")
+    return truncate_to_width(text, width - 1) + ("…" if printable("…") == "…" else "~")
 
 
 def _padded(text: str, width: int, *, to_right: bool) -> str:
     """Truncates or pads a text to exactly ``width`` terminal cells."""
     text = cut(text, width)
-    spaces = " " * (width - cells_of(text))
+    spaces = " " * (width - terminal_width_of(text))
     return spaces + text if to_right else text + spaces
 
 

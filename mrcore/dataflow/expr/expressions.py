@@ -16,8 +16,8 @@ from mrcore.dataflow.arguments import (
     Recorded,
     explains_calls,
     explains_methods,
-    flag_for_each,
-    missing_name,
+    flags_per_sort_key,
+    missing_attribute_error,
     records_calls,
     refuse_uncalled,
     warn,
@@ -37,9 +37,9 @@ from mrcore.dataflow.expr.placeholders import (
     Reshaped,
     WindowOptions,
     aggregated,
-    is_one_value,
+    is_scalar_aggregate,
     is_pattern,
-    misplaced,
+    misplaced_placeholder_error,
     placeholders_in,
     selectors_in,
     top_k_list,
@@ -79,8 +79,10 @@ if TYPE_CHECKING:
 # Limits on the values of is_in(), because each task receives all of them.
 VALUES_MAX = 1_000_000
 VALUES_BYTES_MAX = 32 << 20
-_DIGITS = "a decimal literal has at most 18 digits and no exponent: to compare with a wider one, pass it as a str"
-_COUNT_REPEATS = ("sum", "count", "len", "null_count", "std", "var", "implode")
+_DECIMAL_LITERAL_REMEDY = (
+    "a decimal literal has at most 18 digits and no exponent: to compare with a wider one, pass it as a str"
+)
+_DUPLICATE_SENSITIVE = ("sum", "count", "len", "null_count", "std", "var", "implode")
 """The aggregates whose result changes if a value is repeated."""
 
 
@@ -119,7 +121,7 @@ class Expr(NumberMethods, Operand):
         """The expression tree for use in a plan. Raises ``UsageError`` if it still contains placeholders."""
         expression = self.unresolved
         for placeholder in placeholders_in(expression):
-            raise misplaced(placeholder)
+            raise misplaced_placeholder_error(placeholder)
         return expression
 
     @property
@@ -138,7 +140,7 @@ class Expr(NumberMethods, Operand):
     if not TYPE_CHECKING:
 
         def __getattr__(self, name):
-            raise missing_name(self, "an expression", name)
+            raise missing_attribute_error(self, "an expression", name)
 
     def __getitem__(self, index: Any) -> NoReturn:
         from mrcore.dataflow.diagnostics.guesses import CallError
@@ -249,7 +251,7 @@ class Expr(NumberMethods, Operand):
         """
         if not isinstance(name, str):
             raise UsageError(f"alias({name!r}): a column name must be a str")
-        return self._like(self._calls, name)
+        return self._derive(self._calls, name)
 
     @property
     def name(self) -> NameMethods:
@@ -282,7 +284,7 @@ class Expr(NumberMethods, Operand):
             values = Columns(values.name, (values.name,))
         # In all() / sum_horizontal(all()), the exclusion applies only to the outer selector.
         has_outer_set = any(isinstance(leaf, Columns) for leaf in placeholders_in(values))
-        return self._like((with_leaves if has_outer_set else with_all_leaves)(values, change), self._name)
+        return self._derive((with_leaves if has_outer_set else with_all_leaves)(values, change), self._name)
 
     def abs(self) -> Expr:
         """The absolute value.
@@ -387,7 +389,7 @@ class Expr(NumberMethods, Operand):
         value_set = set_of([candidate if type(candidate) is str else _entry_of(candidate) for candidate in candidates])
         if len(str(value_set.value)) > VALUES_BYTES_MAX:
             raise UsageError(f"the values of is_in() take more than {VALUES_BYTES_MAX >> 20} MiB: {remedy}")
-        return self._like(Call(IS_IN, (self._calls, value_set)), self._name)
+        return self._derive(Call(IS_IN, (self._calls, value_set)), self._name)
 
     def between(self, least: Any, most: Any) -> Expr:
         """Whether the value is between ``least`` and ``most``, inclusive.
@@ -421,7 +423,7 @@ class Expr(NumberMethods, Operand):
             raise UsageError(f"is_between(closed={closed!r}): use 'both', 'left', 'right' or 'none'")
         above = self >= lower_bound if closed in ("both", "left") else self > lower_bound
         below = self <= upper_bound if closed in ("both", "right") else self < upper_bound
-        return call("and", above, below)._with_texts(lower_bound, upper_bound)
+        return call("and", above, below)._record_string_literals(lower_bound, upper_bound)
 
     def contains(self, text: Any) -> Expr:
         """Whether the string contains a substring. For a regular expression, use :meth:`StringMethods.contains`.
@@ -996,7 +998,7 @@ class Expr(NumberMethods, Operand):
         values, *earlier = self._calls.arguments if isinstance(self._calls, Filtered) else (self.unresolved,)
         condition = functools.reduce(operator.and_, map(Expr, earlier), expression_of(condition))
         filtered = Filtered(f"{show(values)}.filter()", "filter", (values, condition.unresolved))
-        return self._like(filtered, self._name)._with_texts(condition)
+        return self._derive(filtered, self._name)._record_string_literals(condition)
 
     def drop_nulls(self) -> Expr:
         """Leaves nulls out of the aggregate that follows.
@@ -1048,8 +1050,10 @@ class Expr(NumberMethods, Operand):
         order: tuple[OrderKey, ...] = ()
         if order_by is not None:
             sort_keys = _window_keys("order_by", [order_by])
-            descends = flag_for_each(descending, len(sort_keys), "descending")
-            order = tuple(map(OrderKey, sort_keys, descends, flag_for_each(nulls_last, len(sort_keys), "nulls_last")))
+            descends = flags_per_sort_key(descending, len(sort_keys), "descending")
+            order = tuple(
+                map(OrderKey, sort_keys, descends, flags_per_sort_key(nulls_last, len(sort_keys), "nulls_last"))
+            )
 
         def change(leaf: Col | Lit) -> Expression:
             if isinstance(leaf, Reshaped):
@@ -1059,8 +1063,8 @@ class Expr(NumberMethods, Operand):
             # A nested window subdivides each outer group by its own keys, and uses the outer order to break ties.
             return msgspec.structs.replace(leaf, keys=(*keys, *leaf.keys), order=(*leaf.order, *order))
 
-        operands = [key for key in _items([*key_arguments, order_by]) if isinstance(key, Expr)]
-        return self._like(with_all_leaves(self._calls, change), self._name)._with_texts(*operands)
+        operands = [key for key in _flatten_arguments([*key_arguments, order_by]) if isinstance(key, Expr)]
+        return self._derive(with_all_leaves(self._calls, change), self._name)._record_string_literals(*operands)
 
     def is_duplicated(self) -> Expr:
         """Whether another row has the same value in this column.
@@ -1074,7 +1078,7 @@ class Expr(NumberMethods, Operand):
             bob     False
             ann     True
         """
-        return self._among_equals("is_duplicated", "len") > 1
+        return self._window_over_equal_values("is_duplicated", "len") > 1
 
     def is_unique(self) -> Expr:
         """Whether no other row has the same value in this column.
@@ -1088,7 +1092,7 @@ class Expr(NumberMethods, Operand):
             bob     True
             ann     False
         """
-        return self._among_equals("is_unique", "len") == 1
+        return self._window_over_equal_values("is_unique", "len") == 1
 
     def is_first_distinct(self) -> Expr:
         """Whether no earlier row has the same value in this column.
@@ -1102,7 +1106,7 @@ class Expr(NumberMethods, Operand):
             bob     True
             ann     False
         """
-        return self._among_equals("is_first_distinct", "row_number") == 1
+        return self._window_over_equal_values("is_first_distinct", "row_number") == 1
 
     def is_last_distinct(self) -> Expr:
         """Whether no later row has the same value in this column.
@@ -1116,13 +1120,13 @@ class Expr(NumberMethods, Operand):
             bob     True
             ann     True
         """
-        return self._among_equals("is_last_distinct", "row_number", is_reversed=True) == 1
+        return self._window_over_equal_values("is_last_distinct", "row_number", is_reversed=True) == 1
 
-    def _among_equals(self, display_name: str, method: str, *, is_reversed: bool = False) -> Expr:
+    def _window_over_equal_values(self, display_name: str, method: str, *, is_reversed: bool = False) -> Expr:
         """Returns the window function ``method`` (``len`` or ``row_number``) over the rows with the same value."""
         name = f"{show(self._calls)}.{display_name}()"
-        keys = self._own_keys() or (self.unresolved,)
-        return self._like(Ordered(name, method, (), WindowOptions(is_reversed), keys), self._name)
+        keys = self._implicit_partition_keys() or (self.unresolved,)
+        return self._derive(Ordered(name, method, (), WindowOptions(is_reversed), keys), self._name)
 
     # ---- in the order of rows --------------------------------------------------------------------
 
@@ -1142,7 +1146,7 @@ class Expr(NumberMethods, Operand):
         """
         if fill_value is not None:
             has_row = self.is_null().shift(n).is_not_null()
-            return self._like(call("choose", has_row, self.shift(n), fill_value)._calls, self._name)
+            return self._derive(call("choose", has_row, self.shift(n), fill_value)._calls, self._name)
         count = _row_count(abs(n) if type(n) is int else n, 0, "shift")
         return self._ordered("shift", WindowOptions(n < 0, count))
 
@@ -1446,22 +1450,25 @@ class Expr(NumberMethods, Operand):
         min_count = min(whole_number(min_samples, 0, "min_samples"), INT_MAX)
         options = WindowOptions(min_count=min_count, period=_frame_length(window_size), closed=closed)
         name = f"{show(self._calls)}.{method}_by()"
-        return self._like(Ordered(name, method, (self.unresolved, *times), options, self._own_keys()), self._name)
+        return self._derive(
+            Ordered(name, method, (self.unresolved, *times), options, self._implicit_partition_keys()), self._name
+        )
 
     def _ordered(self, display_name: str, options: WindowOptions, method: str = "") -> Expr:
         """Applies an order-dependent window function to this expression. ``method`` defaults to ``display_name``."""
         name = f"{show(self._calls)}.{display_name}()"
-        return self._like(
-            Ordered(name, method or display_name, (self.unresolved,), options, self._own_keys()), self._name
+        return self._derive(
+            Ordered(name, method or display_name, (self.unresolved,), options, self._implicit_partition_keys()),
+            self._name,
         )
 
-    def _own_keys(self) -> tuple[Expression, ...]:
+    def _implicit_partition_keys(self) -> tuple[Expression, ...]:
         """Returns the implicit partition keys for a window function over this expression.
 
         An aggregate is a single value that is repeated in each row, so each row must be a partition of its own. Other
         expressions need no keys.
         """
-        return (ROW_IN_GROUP,) if is_one_value(self._calls) else ()
+        return (ROW_IN_GROUP,) if is_scalar_aggregate(self._calls) else ()
 
     # ---- as the only column of select() ----------------------------------------------------------
 
@@ -1503,13 +1510,13 @@ class Expr(NumberMethods, Operand):
     def _reshaped(self, method: str, **keywords: Any) -> Expr:
         """Returns a placeholder that ``select()`` resolves by calling the dataset method ``method`` on this column."""
         placeholder = Reshaped(f"{show(self._calls)}.{method}()", method, (self.unresolved,), tuple(keywords.items()))
-        return self._like(placeholder, self._name)
+        return self._derive(placeholder, self._name)
 
-    def _like(self, expression: Expression, name: str, parts: Sequence[Expr] = ()) -> Expr:
+    def _derive(self, expression: Expression, name: str, parts: Sequence[Expr] = ()) -> Expr:
         """Wraps an expression tree as an ``Expr`` that inherits the recorded strings of this one and of ``parts``."""
-        return Expr(expression, name)._with_texts(self, *parts)
+        return Expr(expression, name)._record_string_literals(self, *parts)
 
-    def _with_texts(self, *operands: object) -> Expr:
+    def _record_string_literals(self, *operands: object) -> Expr:
         """Records the string literals of ``operands`` in this newly built expression, and returns it.
 
         They are used later to warn if a literal is also the name of a column.
@@ -1533,7 +1540,7 @@ class Expr(NumberMethods, Operand):
         ]
         template = next((operand for operand in operands if operand._rows is not None), self)
         name = self._name if has_timedelta and operation == "add" else operands[0]._name
-        return template._like(Call(operation, tuple([operand._calls for operand in operands])), name, operands)
+        return template._derive(Call(operation, tuple([operand._calls for operand in operands])), name, operands)
 
     def _aggregate(self, method: str, option: Any = None) -> Expr:
         """Returns the aggregate ``method`` of this expression. ``option`` is its parameter, such as ``ddof``."""
@@ -1541,10 +1548,10 @@ class Expr(NumberMethods, Operand):
         if (largest := top_k_list(values)) is not None and method in ("sum", "mean", "min", "max", "len"):
             list_aggregate: Expr = getattr(Expr(largest, self._name).list, method)()
             return list_aggregate
-        if method in _COUNT_REPEATS and is_one_value(values):
+        if method in _DUPLICATE_SENSITIVE and is_scalar_aggregate(values):
             # The input is itself an aggregate, repeated in each row, and must count only once.
             values = self.filter(Expr(ROW_IN_GROUP) == 1)._calls
-        return Expr(aggregated(method, values, option), self._name)._with_texts(self)
+        return Expr(aggregated(method, values, option), self._name)._record_string_literals(self)
 
     @staticmethod
     def _of_aggregate(aggregate: object) -> Expr:
@@ -1680,7 +1687,7 @@ class NameMethods:
     if not TYPE_CHECKING:
 
         def __getattr__(self, name):
-            raise missing_name(self, ".name", name)
+            raise missing_attribute_error(self, ".name", name)
 
 
 _TYPES = {
@@ -1796,7 +1803,7 @@ def _frame_length(window_size: Any) -> str | int:
 def _window_keys(method: str, arguments: Sequence[Any], *, is_optional: bool = False) -> tuple[Expression, ...]:
     """Converts the key arguments of a window function (names, expressions or lists of them) to expression trees."""
     keys: list[Expression] = []
-    for key in _items(arguments):
+    for key in _flatten_arguments(arguments):
         if not (isinstance(key, str | Expr) or is_aggregate(key)) or _is_type(key):
             raise UsageError(f"{method}() needs column names or expressions, got {key!r}")
         expression = Col(key) if isinstance(key, str) else expression_of(key).unresolved
@@ -1811,7 +1818,7 @@ def _window_keys(method: str, arguments: Sequence[Any], *, is_optional: bool = F
     return tuple(keys)
 
 
-def _items(arguments: Iterable[Any]) -> list[Any]:
+def _flatten_arguments(arguments: Iterable[Any]) -> list[Any]:
     """Returns the arguments with each list, tuple or set replaced by its items."""
     return [
         item
@@ -1835,7 +1842,7 @@ def _names(method: str, arguments: Iterable[Any]) -> tuple[str, ...]:
 
     For ``col()`` and ``exclude()``, an argument may also be a type, which is encoded as ``EACH`` plus the type name.
     """
-    items = _items(arguments)
+    items = _flatten_arguments(arguments)
     items = [item._calls.name if isinstance(item, Expr) and type(item._calls) is Col else item for item in items]
     if method in ("col", "exclude"):
         if unsupported_types := [
@@ -1911,7 +1918,7 @@ def _literal(value: Any) -> Lit:
     if isinstance(value, bytes | datetime.date | Decimal) or type(value) is float:
         literal = literal_of(value)
         if literal is None:
-            raise UsageError(f"cannot use {value!r} in an expression: {_DIGITS}")
+            raise UsageError(f"cannot use {value!r} in an expression: {_DECIMAL_LITERAL_REMEDY}")
         return literal
     if type(value).__module__ == "numpy" and getattr(value, "ndim", 1) == 0:
         return _literal(value.item())
@@ -1955,17 +1962,19 @@ def coalesce(*values: Any) -> Expr:
         warn(f"coalesce({text!r}, ...) always returns the literal text {text!r}: write mr.col({text!r}) for the column")
     operands = list(map(expression_of, values))
     if any(selectors_in(operand.unresolved) for operand in operands):
-        return across("coalesce", operands, coalesce)._with_texts(values[-1])
+        return across("coalesce", operands, coalesce)._record_string_literals(values[-1])
     result = operands[-1]
     for operand in reversed(operands[:-1]):
         result = operand.fill_null(result)
-    return result._with_texts(values[-1])
+    return result._record_string_literals(values[-1])
 
 
 def across(function: str, operands: Sequence[Expr], combine: Callable[..., Expr]) -> Expr:
     """Returns a placeholder that calls ``combine`` on the operands once their column selectors have been expanded."""
     arguments = tuple([operand.unresolved for operand in operands])
-    return Expr(Across(f"{function}()", function, arguments, combine), operands[0].output_name)._with_texts(*operands)
+    return Expr(Across(f"{function}()", function, arguments, combine), operands[0].output_name)._record_string_literals(
+        *operands
+    )
 
 
 @explains_methods
@@ -1992,7 +2001,7 @@ class When(Recorded):
     if not TYPE_CHECKING:
 
         def __getattr__(self, name):
-            raise missing_name(self, "when()", name)
+            raise missing_attribute_error(self, "when()", name)
 
 
 @explains_methods
@@ -2089,7 +2098,7 @@ def expression_of(value: Any) -> Expr:
     sources = [source for source in (getattr(value, name, None) for name in ("column", "other")) if source is not None]
     columns = [col(source) if isinstance(source, str | list | tuple) else expression_of(source) for source in sources]
     placeholder = Aggregated(repr(value), "of", tuple([column.unresolved for column in columns]), value)
-    return Expr(placeholder, columns[0]._name if columns else "count")._with_texts(*columns)
+    return Expr(placeholder, columns[0]._name if columns else "count")._record_string_literals(*columns)
 
 
 def is_aggregate(value: Any) -> bool:

@@ -10,7 +10,7 @@ from mrcore.dataflow.arguments import explains_calls, records_calls
 from mrcore.dataflow.expr.expressions import Expr, across, col, expression_of
 from mrcore.dataflow.expr.operands import call
 from mrcore.dataflow.expr.placeholders import selectors_in
-from mrcore.dataflow.expr.selection import OF_CONDITIONS, flattened
+from mrcore.dataflow.expr.selection import BOOLEAN_HORIZONTALS, flattened
 from mrcore.engine.expr.expressions import Col
 from mrcore.errors import UsageError
 
@@ -33,7 +33,7 @@ def _horizontal(function: FunctionT) -> FunctionT:
         # A single condition passes through no operator that would check its type, so defer it until the schema is
         # known.
         is_lone_condition = (
-            function.__name__ in OF_CONDITIONS and len(operands) == 1 and type(operands[0].unresolved) is Col
+            function.__name__ in BOOLEAN_HORIZONTALS and len(operands) == 1 and type(operands[0].unresolved) is Col
         )
         if (is_lone_condition and operands[0]._rows is None) or any(
             selectors_in(value.unresolved) for value in operands

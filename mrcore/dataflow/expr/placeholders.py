@@ -150,7 +150,7 @@ def top_k_list(expression: Any) -> Aggregated | None:
     return aggregated("top_k", expression.arguments[0], dict(expression.option)["k"])
 
 
-def is_one_value(expression: Expression) -> bool:
+def is_scalar_aggregate(expression: Expression) -> bool:
     """Whether an expression has one value per group: it uses aggregates, or windows over them, but no per-row value."""
     placeholders = placeholders_in(expression)
     are_aggregates = all(
@@ -159,7 +159,7 @@ def is_one_value(expression: Expression) -> bool:
     return bool(placeholders) and are_aggregates and not columns_in(expression)
 
 
-def misplaced(placeholder: Placeholder) -> UsageError:
+def misplaced_placeholder_error(placeholder: Placeholder) -> UsageError:
     """Returns the error for using a placeholder where a per-row value is required."""
     remedy = "use it in agg(), select(), with_columns() or filter()"
     if isinstance(placeholder, Filtered | Reshaped):

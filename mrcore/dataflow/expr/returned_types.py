@@ -28,10 +28,10 @@ def function_returning(name: str, function: Callable[..., Any]) -> Function:
     Raises:
         UsageError: the function has no return annotation, or the annotation is not a column type.
     """
-    annotation = _returned(function)
+    annotation = _return_annotation(function)
     non_null_types = (
         [member for member in typing.get_args(annotation) if member is not types.NoneType]
-        if _is_choice(annotation)
+        if _is_union_type(annotation)
         else [annotation]
     )
     python_type = non_null_types[0] if len(non_null_types) == 1 else None
@@ -51,12 +51,12 @@ def function_returning(name: str, function: Callable[..., Any]) -> Function:
     return Function(function, kind)
 
 
-def _is_choice(annotation: Any) -> bool:
+def _is_union_type(annotation: Any) -> bool:
     """Whether an annotation is a union, such as ``int | None``."""
     return typing.get_origin(annotation) in (typing.Union, types.UnionType)
 
 
-def _returned(function: Any) -> Any:
+def _return_annotation(function: Any) -> Any:
     """Returns a function's return annotation: ``Signature.empty`` if it has none, or None if it cannot be resolved."""
     try:
         if sys.version_info >= (3, 14):  # parameter annotations may use names that only a type checker imports

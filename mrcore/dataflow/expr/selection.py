@@ -26,7 +26,7 @@ from mrcore.engine.operators.row_spec import TypesOf
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.plan.coercion import fit_expression
 from mrcore.plan.nodes import Apply, Items, Keyed
-from mrcore.plan.properties import columns_of, maker_of, schema_of
+from mrcore.plan.properties import columns_of, producer_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS
 
 TYPE_CHECKING = False
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
     from mrcore.plan.nodes import Node
 
-OF_CONDITIONS = ("all_horizontal", "any_horizontal")
+BOOLEAN_HORIZONTALS = ("all_horizontal", "any_horizontal")
 
 
 def flattened(arguments: Iterable[Any]) -> Iterator[Any]:
@@ -59,20 +59,20 @@ def column_names(method: str, rows: Node) -> list[str]:
         UsageError: the columns are unknown.
     """
     if (columns := columns_of(rows)) is None:
-        raise no_columns(method, rows)
+        raise unknown_schema_error(method, rows)
     return [column.name for column in columns if not column.name.startswith(HIDDEN)]
 
 
-def no_columns(method: str, rows: Node) -> UsageError:
+def unknown_schema_error(method: str, rows: Node) -> UsageError:
     """Returns the error for calling ``method`` on a plan whose columns are unknown, with a remedy for the cause."""
-    from mrcore.plan.unions import difference
+    from mrcore.plan.unions import union_mismatch
     from mrcore.plan.untyped_scores import REMEDY, scored_columns
 
-    if reason := difference(rows):
+    if reason := union_mismatch(rows):
         return UsageError(f"{method}() needs rows with one schema: {reason}")
     if scored_columns(rows) is not None:
         return UsageError(f"{method}() needs rows whose columns are known: {REMEDY}")
-    source = maker_of(rows)
+    source = producer_of(rows)
     if isinstance(source, Apply) and any(isinstance(child, Keyed) for child in source.input.inputs):
         return UsageError(f"{method}() needs rows whose columns are known: pass schema= to process(), or call named()")
     if isinstance(source, Items) and source.items and isinstance(source.items[0], dict):
@@ -114,7 +114,7 @@ def named_columns(
                 remedy += f", or give a value or a function a name, as in {method}(new=1)"
             raise UsageError(f"{method}() needs column names or expressions, got {argument!r}: {remedy}")
         expressions.append(col(argument) if isinstance(argument, str) else expression_of(argument))
-    outputs = [pair for expression in expressions for pair in _expanded(method, rows, expression, keys)]
+    outputs = [pair for expression in expressions for pair in _expand_selectors(method, rows, expression, keys)]
     for name, argument in named.items():
         refuse_uncalled(argument)
         if isinstance(argument, str) and argument in schema:
@@ -125,7 +125,7 @@ def named_columns(
         outputs += (
             [(name, argument)]
             if callable(argument)
-            else _expanded(method, rows, expression_of(argument).alias(name), keys)
+            else _expand_selectors(method, rows, expression_of(argument).alias(name), keys)
         )
     if len(outputs_by_name := dict(outputs)) < len(outputs):
         names = [name for name, _ in outputs]
@@ -207,13 +207,17 @@ def _origin_of(rows: Node) -> Node:
     """
     from mrcore.engine.functions.implied_rows import PostingRows, TextRow
 
-    producer = maker_of(rows)
+    producer = producer_of(rows)
     return (
-        maker_of(producer.inputs[0]) if isinstance(getattr(producer, "code", None), TextRow | PostingRows) else producer
+        producer_of(producer.inputs[0])
+        if isinstance(getattr(producer, "code", None), TextRow | PostingRows)
+        else producer
     )
 
 
-def _expanded(method: str, rows: Node, user_expression: Expr, keys: Collection[str]) -> list[tuple[str, Expression]]:
+def _expand_selectors(
+    method: str, rows: Node, user_expression: Expr, keys: Collection[str]
+) -> list[tuple[str, Expression]]:
     """Expands the column selectors in an expression. Returns an ``(output name, expression)`` pair per column."""
     check_origin(rows, user_expression)
     expression = user_expression.unresolved
@@ -226,12 +230,14 @@ def _expanded(method: str, rows: Node, user_expression: Expr, keys: Collection[s
         """Replaces an :class:`Across` placeholder with its function applied to the expanded columns."""
         if not isinstance(leaf, Across):
             return leaf.with_parts(lambda part: with_leaves(part, combined)) if isinstance(leaf, Applied) else leaf
-        parts = [pair for argument in leaf.arguments for pair in _expanded(method, rows, Expr(argument, EACH), keys)]
+        parts = [
+            pair for argument in leaf.arguments for pair in _expand_selectors(method, rows, Expr(argument, EACH), keys)
+        ]
         if not parts:
             raise UsageError(f"{leaf.name} needs at least one column")
         values = parts[0][1]
         is_column = type(values) is Col and values.name in (schema or ())
-        if leaf.method in OF_CONDITIONS and is_column and not is_bool(rows, values):
+        if leaf.method in BOOLEAN_HORIZONTALS and is_column and not is_bool(rows, values):
             raise UsageError(f"{leaf.name} needs conditions: compare the column, as in mr.col({show(values)!r}) != 0")
         name_candidates.insert(0 if leaf == naming_leaf else len(name_candidates), parts[0][0])
         return leaf.option(*[Expr(operand) for _, operand in parts]).unresolved  # type: ignore[no-any-return]

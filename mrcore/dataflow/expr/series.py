@@ -36,13 +36,13 @@ class Series(Expr):
     __slots__ = ("_rows",)
     _rows: Dataset[Any]
 
-    def _like(self, expression: Expression, name: str, parts: Sequence[Expr] = ()) -> Expr:
+    def _derive(self, expression: Expression, name: str, parts: Sequence[Expr] = ()) -> Expr:
         """Wraps an expression tree as a Series of the same dataset. Raises if a part belongs to another dataset."""
         if any(part._rows is not None and part._rows != self._rows for part in parts):
             raise UsageError(f"{name}: columns of two datasets cannot be combined: join the datasets first")
         series = Series(expression, name)
         series._rows = self._rows
-        return series._with_texts(self, *parts)
+        return series._record_string_literals(self, *parts)
 
     def _restate(self, error: UsageError, call: Any, frame: Any) -> None:
         """Rewrites the message of a type error so that it quotes the expression as the user wrote it."""
@@ -57,7 +57,7 @@ class Series(Expr):
     def _aggregate(self, method: str, option: Any = None) -> Any:
         """Runs a job that computes the aggregate ``method`` of this column, and returns the value."""
         rows = self._rows
-        values = Expr(self._calls, self._name)._with_texts(self)
+        values = Expr(self._calls, self._name)._record_string_literals(self)
         if isinstance(self._calls, Reshaped):
             rows = rows.select(values)
             values = column(self._name)

@@ -39,7 +39,7 @@ def date(year: int | str | Expr, month: int | str | Expr, day: int | str | Expr)
         int   date
         2025  2025-12-31
     """
-    return _of_parts(calendar.date, (year, month, day))
+    return _time_from_parts(calendar.date, (year, month, day))
 
 
 @explains_calls()
@@ -63,7 +63,7 @@ def datetime(
         17    2026-03-02 17:30:00
     """
     clock = [0 if part is None else part for part in (hour, minute, second, microsecond)]
-    return _of_parts(calendar.datetime, (year, month, day, *clock))
+    return _time_from_parts(calendar.datetime, (year, month, day, *clock))
 
 
 @explains_calls()
@@ -104,7 +104,7 @@ def _values(argument: Any) -> Expr:
     return col(argument) if isinstance(argument, str) else lit(argument)
 
 
-def _of_parts(kind: type[calendar.date], parts: tuple[Any, ...]) -> Expr:
+def _time_from_parts(kind: type[calendar.date], parts: tuple[Any, ...]) -> Expr:
     """Builds a date or timestamp expression from its parts (year, month, day and so on).
 
     Constant parts give a literal. Otherwise the parts are packed into the digits ``YYYYMMDD`` or

@@ -23,14 +23,14 @@ from mrcore.dataflow.expr.expressions import Expr, Then, When, col, expression_o
 from mrcore.dataflow.expr.placeholders import selectors_in
 from mrcore.dataflow.expr.selection import named_columns
 from mrcore.dataflow.expr.time_functions import duration, from_epoch
-from mrcore.dataflow.namespaces import SPELLED, Namespace
+from mrcore.dataflow.namespaces import NAMESPACE_ACCESSORS, Namespace
 from mrcore.engine.aggregates import column_aggregates
 from mrcore.engine.aggregates.registry import AGGREGATES, identify
 from mrcore.engine.expr.expressions import CALLS_MAX, SHOWN_MAX, Col
 from mrcore.errors import MrcoreError
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
-from mrcore.plan.unions import difference
+from mrcore.plan.unions import union_mismatch
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -82,7 +82,7 @@ def restate(error: MrcoreError, call: Any, frame: Any, rows: Dataset[Any], keys:
     if not _is_called_by_user(frame):
         return
     with rewritten_notes(lambda _: ""), warnings.catch_warnings(action="ignore"):
-        error.args = (_Search(rows._rows(), keys).message(error, WrittenCall(*call)),)
+        error.args = (_TypeErrorSearch(rows._rows(), keys).message(error, WrittenCall(*call)),)
     error._mismatch = ""  # so that an enclosing call, such as pipe(), does not rewrite it again
 
 
@@ -98,7 +98,7 @@ def _is_called_by_user(frame: Any) -> bool:
     return True
 
 
-class _Search(NamedTuple):
+class _TypeErrorSearch(NamedTuple):
     """Locates a type error by planning subexpressions against a dataset or its groups. It runs no job."""
 
     rows: Dataset[Any]
@@ -116,7 +116,7 @@ class _Search(NamedTuple):
         reason = error._mismatch
         schema = schema_of(self.rows.plan) or NO_COLUMNS
         if not schema:  # the optimizer raised the error, in a branch of a union or after a user function
-            return f"{code}: {reason}" if (reason := difference(self.rows.plan)) else str(error)
+            return f"{code}: {reason}" if (reason := union_mismatch(self.rows.plan)) else str(error)
         for name in error._columns:
             problem = reason.partition(": ")[0]
             # A temporary column, whose name is also in the remedy.
@@ -256,7 +256,7 @@ def _code_of(value: Any, depth: int = _DEPTH_MAX) -> str:
     if (call := value if isinstance(value, WrittenCall) else _call_of(value)) is not None:
         return _code_of_call(call, depth - 1)
     if isinstance(value, Namespace):
-        return _code_of(value._values, depth) + SPELLED[type(value).__name__]
+        return _code_of(value._values, depth) + NAMESPACE_ACCESSORS[type(value).__name__]
     if type(value) in (list, tuple):
         return f"[{_joined([_code_of(item, depth) for item in value[: _ITEMS_MAX + 1]])}]"
     if type(value) is dict:

@@ -15,7 +15,7 @@ from mrcore.dataflow.expr.placeholders import (
     Filtered,
     Reshaped,
     aggregated,
-    misplaced,
+    misplaced_placeholder_error,
     placeholders_in,
     top_k_list,
     with_all_leaves,
@@ -24,11 +24,11 @@ from mrcore.dataflow.expr.placeholders import (
 from mrcore.dataflow.expr.selection import expressions_of, is_bool
 from mrcore.dataflow.methods.column_checks import has_truth_values
 from mrcore.dataflow.methods.row_methods import (
-    apart_from_nulls,
-    as_read,
+    split_null_flag,
+    with_parsed_numbers,
     column,
     new_name,
-    restored,
+    restore_columns,
 )
 from mrcore.engine.aggregates.registry import AGGREGATES, identify
 from mrcore.engine.expr.expression_types import type_of
@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 
     Rows = Dataset[Any]
 
-_OF_ROWS_REMEDY = "use it in with_columns(), or aggregate it, for example into a list with implode()"
+_PER_ROW_VALUE_REMEDY = "use it in with_columns(), or aggregate it, for example into a list with implode()"
 
 
 def aggregates_in(expression: Any) -> list[Aggregated]:
@@ -83,11 +83,13 @@ def aggregate(
                 f"{name}: column {unaggregated[0]!r} needs an aggregate, as in mr.col({unaggregated[0]!r}).sum()"
             )
         for leaf in [leaf for leaf in placeholders_in(result) if not isinstance(leaf, Aggregated)]:
-            raise misplaced(leaf)
+            raise misplaced_placeholder_error(leaf)
         for leaf in [leaf for leaf in aggregates_in(result) if leaf.is_window]:
-            raise UsageError(f"{name}: {leaf.name} has a value for each row, not for each group: {_OF_ROWS_REMEDY}")
-    rows, results = _with_inner(rows, keys, results, is_whole=is_whole)
-    builder = _Parts(rows, [*keys, *results])
+            raise UsageError(
+                f"{name}: {leaf.name} has a value for each row, not for each group: {_PER_ROW_VALUE_REMEDY}"
+            )
+    rows, results = _extract_nested_aggregates(rows, keys, results, is_whole=is_whole)
+    builder = _AggregationBuilder(rows, [*keys, *results])
     outputs = {name: builder.result_of(name, result) for name, result in results.items()}
     groups = group(rows.with_columns(**builder.inputs) if builder.inputs else rows, builder.aggregates)
     if list(builder.aggregates) == list(outputs) and all(output == Col(name) for name, output in outputs.items()):
@@ -102,16 +104,19 @@ def aggregate(
 
 def with_lists(results: Mapping[str, Any], *, implodes: bool) -> dict[str, Any]:
     """Converts ``top_k()`` results of ``agg()`` to list aggregates. With ``implodes``, per-row results too."""
-    return {name: top_k_list(result) or (_listed(result) if implodes else result) for name, result in results.items()}
+    return {
+        name: top_k_list(result) or (_implode_if_per_row(result) if implodes else result)
+        for name, result in results.items()
+    }
 
 
-def _listed(result: Any) -> Any:
+def _implode_if_per_row(result: Any) -> Any:
     """Wraps a per-row expression in ``implode()``, which lists its values. Other expressions are unchanged."""
     is_per_row = isinstance(result, Filtered) or (not placeholders_in(result) and columns_in(result))
     return aggregated("implode", result) if is_per_row else result
 
 
-def _with_inner(
+def _extract_nested_aggregates(
     rows: Rows, keys: Sequence[str], results: Mapping[str, Any], *, is_whole: bool
 ) -> tuple[Rows, dict[str, Any]]:
     """Computes the aggregates nested in other aggregates, as in ``v.diff().mean()``, as temporary columns.
@@ -138,7 +143,7 @@ def _with_inner(
     return rows.with_columns(**columns) if columns else rows, rewritten
 
 
-def before_keys(
+def preserve_shadowed_columns(
     rows: Rows, keys: Mapping[str, Any], results: Mapping[str, Any], released: Collection[str] | None = None
 ) -> tuple[Rows | None, dict[str, Any]]:
     """Makes aggregates read the original column when a computed group key has the same name.
@@ -204,18 +209,18 @@ def select_aggregated(rows: Rows, columns: Mapping[str, Any], *, keeps: bool) ->
         for leaf in placeholders_in(expression)
         if not isinstance(leaf, Aggregated)
     ]:
-        raise misplaced(leaf)
+        raise misplaced_placeholder_error(leaf)
     # If all columns are aggregates or constants, the result is a single row.
-    if not keeps and all(map(_is_of_all_rows, columns.values())):
+    if not keeps and all(map(_is_same_for_all_rows, columns.values())):
         results = {name: Expr(expression) for name, expression in columns.items() if placeholders_in(expression)}
         constants = {name: Expr(expression) for name, expression in columns.items() if name not in results}
         row = rows.agg(**results)
-        return restored(row.with_columns(**constants), [*columns]) if constants else row
+        return restore_columns(row.with_columns(**constants), [*columns]) if constants else row
     # Otherwise each aggregate becomes a window column, which has a value in every row.
     rows, expressions, original_names = _with_windows(rows, columns)
     if not keeps:
         return rows.select(**expressions)
-    return restored(rows.with_columns(**expressions), [*dict.fromkeys(original_names) | expressions])
+    return restore_columns(rows.with_columns(**expressions), [*dict.fromkeys(original_names) | expressions])
 
 
 def where_aggregated(rows: Rows, condition: Expr) -> Rows:
@@ -224,7 +229,7 @@ def where_aggregated(rows: Rows, condition: Expr) -> Rows:
     if not any(map(aggregates_in, parts)):
         return rows.filter([Expr(Expr(part).made) for part in parts])  # .made raises for other placeholders
     rows, expressions, original_names = _with_windows(rows, {str(index): part for index, part in enumerate(parts)})
-    return restored(rows.filter([*expressions.values()]), original_names)
+    return restore_columns(rows.filter([*expressions.values()]), original_names)
 
 
 def _conjuncts(rows: Rows, condition: Expression) -> list[Expression]:
@@ -234,7 +239,7 @@ def _conjuncts(rows: Rows, condition: Expression) -> list[Expression]:
     return expressions_of("filter", rows.plan, [Expr(condition, EACH)])
 
 
-def _is_of_all_rows(expression: Any) -> bool:
+def _is_same_for_all_rows(expression: Any) -> bool:
     """Whether an expression has the same value for all rows."""
     has_window = any(leaf.is_window for leaf in aggregates_in(expression))
     return not (callable(expression) or columns_in(expression) or has_window)
@@ -247,7 +252,7 @@ def _with_windows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dic
     return with_windows(rows, expressions)
 
 
-class _Parts:
+class _AggregationBuilder:
     """Collects the input columns and primitive aggregates that a ``group_by`` needs to compute some expressions.
 
     Attributes:
@@ -258,23 +263,23 @@ class _Parts:
     def __init__(self, rows: Rows, reserved_names: Sequence[str]) -> None:
         self._plan = rows.plan
         self._schema = schema_of(rows.plan)
-        self._taken = (*reserved_names, *(self._schema or ()))
+        self._reserved_names = (*reserved_names, *(self._schema or ()))
         self.inputs: dict[str, Expr] = {}
         self.aggregates: dict[str, Any] = {}
         self._names: dict[Any, str] = {}  # the column of each input and aggregate added so far, for reuse
-        self._free = ""  # the current result's name, until its first aggregate claims it
+        self._unclaimed_name = ""  # the current result's name, until its first aggregate claims it
 
     def result_of(self, name: str, result: Expression) -> Expression:
         """Registers the aggregates of ``result``, and returns it as an expression over their output columns."""
-        self._free = name
+        self._unclaimed_name = name
         return with_leaves(result, lambda leaf: self._lowered(leaf).made if isinstance(leaf, Aggregated) else leaf)
 
     def _lowered(self, placeholder: Aggregated) -> Expr:
         """Lowers an aggregate with Polars semantics to an expression over primitive aggregates that ignore nulls."""
         if placeholder.method == "of":
-            return self._given(placeholder)
+            return self._add_aggregate_object(placeholder)
         method = placeholder.method
-        values = as_read(self._plan, placeholder.arguments[0])
+        values = with_parsed_numbers(self._plan, placeholder.arguments[0])
         unfiltered = values
         is_null = values.is_null()
         # Implement filter() by turning the rejected rows into nulls.
@@ -290,52 +295,54 @@ class _Parts:
             values = (values & True).cast(int)
         match method:
             case "len":
-                return self._of("count", is_null.cast(int) if placeholder.arguments[1:] else None)
+                return self._primitive("count", is_null.cast(int) if placeholder.arguments[1:] else None)
             case "sum":
-                return self._of("sum", values).fill_null(0)
+                return self._primitive("sum", values).fill_null(0)
             # NaN compares above all numbers, but must be the result only if all values are NaN.
             case "max" if kind == "float":
-                return -self._of("min", -values)
+                return -self._primitive("min", -values)
             case "first" | "last":
-                has_value = when(self._of(method, is_null.cast(int)) == 0)
+                has_value = when(self._primitive(method, is_null.cast(int)) == 0)
                 if kind != "json" or self._is_valid(when(is_null).then(values)):
-                    return has_value.then(self._of(method, values))
+                    return has_value.then(self._primitive(method, values))
                 if not self._plan.is_bounded:
                     remedy = f"use mr.{method}(COLUMN), which accepts JSON values but skips nulls"
                     raise UsageError(f"{placeholder.name} is not defined for lists and objects in a stream: {remedy}")
-                return call("list.if_present", self._of(method, values), has_value.then(0))
+                return call("list.if_present", self._primitive(method, values), has_value.then(0))
             case "implode":
                 # collect skips nulls, so collect the filled values and the null flags, and recombine them.
-                flags, filled = apart_from_nulls(unfiltered, kind or "")
+                flags, filled = split_null_flag(unfiltered, kind or "")
                 if kind == "json" and not self._is_valid(filled):  # no nested value can stand in for a null
                     filled = unfiltered
                 for condition in map(Expr, placeholder.arguments[1:]):
                     flags = when(condition).then(flags)
                     filled = when(condition).then(filled)
-                return call("list.with_nulls", self._of("collect", filled), self._of("collect", flags))
+                return call("list.with_nulls", self._primitive("collect", filled), self._primitive("collect", flags))
             case "top_k":
-                count = self._of("count", is_null.cast(int) if placeholder.arguments[1:] else None)
-                largest = self._of("top", values, str(max(placeholder.option, 1)))
+                count = self._primitive("count", is_null.cast(int) if placeholder.arguments[1:] else None)
+                largest = self._primitive("top", values, str(max(placeholder.option, 1)))
                 return call("list.padded_slice", largest, 0, count.clip(upper_bound=placeholder.option), "")
             case "null_count":
-                return self._of("sum", is_null.cast(int)).fill_null(0)
+                return self._primitive("sum", is_null.cast(int)).fill_null(0)
             case "n_unique" | "approx_n_unique":
                 function = "distinct" if method == "n_unique" else "approx_distinct"
-                return self._of(function, values) + self._of("max", is_null.cast(int)).fill_null(0)
+                return self._primitive(function, values) + self._primitive("max", is_null.cast(int)).fill_null(0)
             case "any":
-                return self._of("max", (values & True).cast(int)).fill_null(0) == 1
+                return self._primitive("max", (values & True).cast(int)).fill_null(0) == 1
             case "all":
-                return self._of("min", (values & True).cast(int)).fill_null(1) == 1
+                return self._primitive("min", (values & True).cast(int)).fill_null(1) == 1
             case "quantile":
-                return self._of(placeholder.option[0], values, placeholder.option[1])
+                return self._primitive(placeholder.option[0], values, placeholder.option[1])
             case "std" | "var" if placeholder.option != 1:
                 # The primitive divides by n - 1. Rescale it to n - ddof.
-                count = self._of("count", values)
+                count = self._primitive("count", values)
                 correction = when(count > placeholder.option).then((count - 1) / (count - placeholder.option))
-                return self._of(method, values).fill_null(0.0) * (correction if method == "var" else correction.sqrt())
-        return self._of(method, values)
+                return self._primitive(method, values).fill_null(0.0) * (
+                    correction if method == "var" else correction.sqrt()
+                )
+        return self._primitive(method, values)
 
-    def _given(self, placeholder: Aggregated) -> Expr:
+    def _add_aggregate_object(self, placeholder: Aggregated) -> Expr:
         """Registers an object such as ``mr.sum("v")``, whose inputs may be expressions. Returns its output column."""
         import copy
 
@@ -349,7 +356,7 @@ class _Parts:
             setattr(aggregator, attribute, self._column_of(values))
         return Expr(Col(self._add(aggregator)))
 
-    def _of(self, function: str, values: Expr | None, argument: str = "") -> Expr:
+    def _primitive(self, function: str, values: Expr | None, argument: str = "") -> Expr:
         """Returns the output column of the primitive aggregate ``function`` over ``values``, adding it if it is new."""
         key = function, None if values is None else self._column_of(values), argument
         if key not in self._names:
@@ -358,8 +365,8 @@ class _Parts:
 
     def _add(self, aggregator: Any) -> str:
         """Registers an aggregate object, and returns the name of its output column."""
-        name = self._free or unused_name(f"aggregate {len(self.aggregates) + 1}", self._taken)
-        self._free = ""
+        name = self._unclaimed_name or unused_name(f"aggregate {len(self.aggregates) + 1}", self._reserved_names)
+        self._unclaimed_name = ""
         self.aggregates[name] = aggregator
         return name
 
@@ -370,7 +377,7 @@ class _Parts:
             return expression.name
         key = repr(expression)  # unlike ==, repr() distinguishes 1, 1.0 and True
         if key not in self._names:
-            name = unused_name(f"value {len(self.inputs) + 1}", self._taken)
+            name = unused_name(f"value {len(self.inputs) + 1}", self._reserved_names)
             self._names[key] = name
             self.inputs[name] = values
         return self._names[key]

@@ -13,7 +13,7 @@ from mrcore.dataflow.starting import run_now
 from mrcore.errors import UsageError
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import output_schema
-from mrcore.plan.json_keys import without_others
+from mrcore.plan.json_keys import without_extra_keys
 from mrcore.plan.physical.lower import job_graph
 from mrcore.plan.properties import columns_of
 from mrcore.plan.text_rows import as_rows
@@ -43,7 +43,7 @@ def reader_of(dataset: Dataset[Any]) -> Any:
     columns = columns_of(rows)
     if columns is None:
         return dataset.to_arrow().to_reader()
-    rows, columns = with_numbers(without_others(rows, columns), columns, is_delivered=True)
+    rows, columns = with_numbers(without_extra_keys(rows, columns), columns, is_delivered=True)
     end = table_end(rows, columns, plain_types=False)
     if end is None:
         return dataset.to_arrow().to_reader()

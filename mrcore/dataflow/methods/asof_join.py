@@ -120,7 +120,7 @@ def join_asof(
     # Otherwise use the batch operator, with keys converted to comparable temporary columns.
     left, right = [OperandColumns(METHOD, dataset_class(side)) for side in coerced]
     by_columns = [_equal_keys((left, right), pair) for pair in zip(*by, strict=True)]
-    left_on, right_on = _times((left, right), times)
+    left_on, right_on = _search_columns((left, right), times)
     if left.field(left_on).column.type in ("string", "binary") and (strategy == "nearest" or tolerance is not None):
         raise UsageError(
             f"join_asof(): {times[0]!r} is text, but strategy='nearest' and tolerance= need numbers or times: "
@@ -164,14 +164,14 @@ def _check_names(names: Sequence[str]) -> None:
 
 def _equal_keys(sides: Sides, names: Sequence[str]) -> list[str]:
     """Converts a pair of ``by`` columns so that they can be compared for equality. Returns the new column names."""
-    columns = [side.of(column(name)) for side, name in zip(sides, names, strict=True)]
+    columns = [side.column_for(column(name)) for side, name in zip(sides, names, strict=True)]
     if any(side.field(name).column.type == "json" for side, name in zip(sides, columns, strict=True)):
         operation = "dt.to_microseconds" if sides[0].field(columns[0]).logical.unit == TIMEDELTA else "json_key"
-        columns = [side.of(call(operation, column(name))) for side, name in zip(sides, columns, strict=True)]
-    return _of_one_type(sides, columns, names)
+        columns = [side.column_for(call(operation, column(name))) for side, name in zip(sides, columns, strict=True)]
+    return _unify_key_types(sides, columns, names)
 
 
-def _times(sides: Sides, names: Sequence[str]) -> list[str]:
+def _search_columns(sides: Sides, names: Sequence[str]) -> list[str]:
     """Converts the pair of ``on`` columns to one sortable type. Returns the new column names."""
     columns = [side.sort_key(parsed_times(side, name)) for side, name in zip(sides, names, strict=True)]
     types = {side.field(name).column.type for side, name in zip(sides, columns, strict=True)}
@@ -179,16 +179,16 @@ def _times(sides: Sides, names: Sequence[str]) -> list[str]:
         raise UsageError(f"join_asof() cannot search by {names[0]!r}, of type {min(wide)}: convert it with cast(float)")
     if types == {"date", "timestamp"}:
         columns = [as_timestamps(side, name) for side, name in zip(sides, columns, strict=True)]
-    return _of_one_type(sides, columns, names)
+    return _unify_key_types(sides, columns, names)
 
 
-def _of_one_type(sides: Sides, columns: list[str], names: Sequence[str]) -> list[str]:
+def _unify_key_types(sides: Sides, columns: list[str], names: Sequence[str]) -> list[str]:
     """Returns a pair of key columns with the same type. Ints compared with floats become floats, as in other joins."""
     kinds = [side.field(name).column.type for side, name in zip(sides, columns, strict=True)]
     if kinds[0] == kinds[1]:
         return columns
     if all(kind in NUMBERS for kind in kinds):
-        return [side.of(column(name).cast(float)) for side, name in zip(sides, columns, strict=True)]
+        return [side.column_for(column(name).cast(float)) for side, name in zip(sides, columns, strict=True)]
     raise UsageError(
         f"join keys differ in type: {names[0]!r} is {kinds[0]}, and {names[1]!r} is {kinds[1]}: convert one with cast()"
     )
@@ -197,7 +197,7 @@ def _of_one_type(sides: Sides, columns: list[str], names: Sequence[str]) -> list
 def _distance(tolerance: Any, left: OperandColumns, name: str, display_name: str) -> int | float:
     """Converts the ``tolerance`` argument to the units of the search column ``name``."""
     kind = left.field(name).column.type
-    unit = left.field(left.of(column(display_name))).logical.unit
+    unit = left.field(left.column_for(column(display_name))).logical.unit
     unit_lengths = {"timestamp": 1, "date": DAY, TIMEDELTA: 1, DAYS: DAY, SECONDS: UNITS["s"]}  # in microseconds
     unit_us = unit_lengths.get(unit or kind)
     if isinstance(tolerance, str | datetime.timedelta):

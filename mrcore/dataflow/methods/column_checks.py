@@ -109,14 +109,19 @@ def check_keys_of(plan: Node, names: Sequence[str]) -> None:
 
 
 # The values of Column.arrow that JSON can represent.
-_KEYS = ("", "list of string", "list of int", "list of float", "list of bool")
+_KEY_ARROW_TYPES = ("", "list of string", "list of int", "list of float", "list of bool")
 
 
 def refuse_arrow_value(plan: Node, name: str) -> None:
     """Raises if a Parquet or Arrow column holds values that cannot be keys, such as lists, maps or times of day."""
     schema = schema_of(plan) or NO_COLUMNS
     column = schema.get(name) if isinstance(name, str) else None
-    if column is not None and column.type == "json" and column.arrow not in _KEYS and not is_timedelta(plan, name):
+    if (
+        column is not None
+        and column.type == "json"
+        and column.arrow not in _KEY_ARROW_TYPES
+        and not is_timedelta(plan, name)
+    ):
         field_hint = next(
             (f"use a field, such as {field!r}, or " for field in schema if field.startswith(f"{name}.")), ""
         )

@@ -7,11 +7,11 @@ from typing import Any, cast
 
 from mrcore.dataflow.arguments import Path, explains_methods, paths_of
 from mrcore.dataflow.executors import Executor, Local, options_of, with_limits
-from mrcore.dataflow.sink import place_at
+from mrcore.dataflow.sink import writer_factory_for
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
 from mrcore.plan.options import parse_split
-from mrcore.plan.properties import element_type, maker_of, schema_of
+from mrcore.plan.properties import element_type, producer_of, schema_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -396,8 +396,8 @@ class CorpusMethods:
         from mrcore.corpus.steps import stats_step
         from mrcore.engine.functions.document_lines import FOR_NUMBERS, measured
 
-        plan = _bounded(self._plan, "stats")
-        items = maker_of(plan)
+        plan = _require_bounded(self._plan, "stats")
+        items = producer_of(plan)
         if isinstance(items, nodes.Items) and items.items and isinstance(items.items[0], int | float):
             raise UsageError(f"stats() measures texts, but the elements are numbers: {FOR_NUMBERS}")
         if isinstance(plan, nodes.Apply | nodes.Items) and schema_of(plan) is None and element_type(plan) is None:
@@ -561,8 +561,8 @@ class CorpusMethods:
         from mrcore.corpus.sources import report_sink
         from mrcore.runtime.sinks.places import output_path
 
-        end = ended(_bounded(plan, step.name), step)
-        place = place_at(target.path, single=target.single, overwrite=overwrite, resume=target.resume)
+        end = ended(_require_bounded(plan, step.name), step)
+        place = writer_factory_for(target.path, single=target.single, overwrite=overwrite, resume=target.resume)
         if report is None:
             result: JobResult = self._execute(end, executor, split, place, run=True)
             return result
@@ -607,7 +607,7 @@ class CorpusMethods:
 
         inputs = [
             input_path
-            for node in nodes.walk(_bounded(self._plan, "bench"))
+            for node in nodes.walk(_require_bounded(self._plan, "bench"))
             for input_path in getattr(node, "paths", ())
         ]
         return bench_function(
@@ -628,7 +628,7 @@ class CorpusMethods:
         """Returns this dataset with a corpus step appended. ``against`` is the plan of its reference documents."""
         from mrcore.corpus.planning import curated
 
-        _bounded(self._plan, step.name)
+        _require_bounded(self._plan, step.name)
         result: Self = self._transform(curated, step, against)
         return result
 
@@ -644,7 +644,7 @@ def _target(path: Path, single: bool, resume: bool, compression: str, *, is_part
     )
 
 
-def _bounded(plan: nodes.Node, method: str) -> nodes.Node:
+def _require_bounded(plan: nodes.Node, method: str) -> nodes.Node:
     """Returns ``plan``, or raises a ``UsageError`` that names ``method`` if the plan is a stream."""
     if not plan.is_bounded:
         raise UsageError(
@@ -658,7 +658,9 @@ def _reference(against: Any, field: object) -> nodes.Node:
     from mrcore.corpus.sources import documents_in
 
     return (
-        _bounded(against.plan, "against=") if hasattr(against, "plan") else documents_in(paths_of(against), None, field)
+        _require_bounded(against.plan, "against=")
+        if hasattr(against, "plan")
+        else documents_in(paths_of(against), None, field)
     )
 
 

@@ -6,7 +6,7 @@ import functools
 import operator
 from typing import Any
 
-from mrcore.dataflow.arguments import function_of
+from mrcore.dataflow.arguments import require_function
 from mrcore.engine.aggregates import Max, Mean, Min, Sum, check_aggregate
 from mrcore.engine.functions.elements import listed
 from mrcore.errors import UsageError
@@ -51,7 +51,7 @@ def with_values_mapped(plan: Node, function: Any, flattens: bool) -> Node:
     from mrcore.engine.functions.pair_functions import FlatMapValues, MapValues, count_values
 
     step = FlatMapValues if flattens else MapValues
-    function = function_of(step.step, function)
+    function = require_function(step.step, function)
     check_pairs(step.step, plan)
     if function is len and has_groups(plan):
         function = count_values
@@ -68,7 +68,7 @@ def sorted_elements(plan: Node, method: str, key: Any, descending: object) -> No
         raise UsageError(
             f"{method}() with a key function sorts in only one direction: write True or False, got {descending!r}"
         )
-    return nodes.SortBy(plan, None if key is None else function_of(method, key), bool(descending))
+    return nodes.SortBy(plan, None if key is None else require_function(method, key), bool(descending))
 
 
 def cogrouped(plans: Sequence[Node], how: str = "") -> Node:
@@ -113,7 +113,7 @@ def aggregate_of(function: Any) -> Any:
     from mrcore.engine.functions.folds import Fold
 
     if not hasattr(function, "fold"):
-        return Fold("reduce", function_of("reduce", function))
+        return Fold("reduce", require_function("reduce", function))
     check_aggregate(function)
     return function
 
@@ -159,7 +159,7 @@ def _extreme(
         return _run(dataset, method, Min() if method == "min" else Max(), default, executor)
     if has_groups(dataset.plan):
         dataset = dataset.map(listed)
-    keyed = dataset.key_by(function_of(method, key))  # a separate step, so that skip_bad covers its failures
+    keyed = dataset.key_by(require_function(method, key))  # a separate step, so that skip_bad covers its failures
     fold = Fold(method, operator.itemgetter(0))
     return only_value(method, keyed._transform(reduced, method, fold).values().collect(executor), default)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from typing import Any, Generic, NoReturn, Self, TypeVar
 
-from mrcore.dataflow.arguments import explains_methods, missing_name, whole_number
+from mrcore.dataflow.arguments import explains_methods, missing_attribute_error, whole_number
 from mrcore.dataflow.methods.column_checks import (
     UNSEEN,
     check_column,
@@ -27,7 +27,14 @@ from mrcore.plan.clocks import has_event_time
 from mrcore.plan.lists import field_paths, with_field_columns
 from mrcore.plan.nodes import GroupBy
 from mrcore.plan.properties import columns_of, schema_of
-from mrcore.plan.text_numbers import PARSED, fit_aggregates, fit_order, tell_of_keys, why_text_in, with_original_texts
+from mrcore.plan.text_numbers import (
+    PARSED,
+    fit_aggregates,
+    fit_order,
+    note_float_keys,
+    why_text_in,
+    with_original_texts,
+)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -41,7 +48,7 @@ if TYPE_CHECKING:
 
 DatasetT = TypeVar("DatasetT")
 
-_CARRYING = ("first", "last", "collect")  # aggregates that pass values through without inspecting them
+_PASS_THROUGH_AGGREGATES = ("first", "last", "collect")  # aggregates that pass values through without inspecting them
 _NUMERIC = (*NUMBERS, *DECIMALS, *WIDE_DECIMALS, "uint64")
 
 
@@ -69,7 +76,7 @@ class Grouped(Generic[DatasetT]):
         self._unkeyed: tuple[Node, dict[str, Any]] = plan, {}
         self._replaced: dict[str, bool] = {}  # the columns that keys shadow; true if the key was a keyword argument
 
-    def _keyed(self, columns: Sequence[Any], computed: dict[str, Any]) -> Self:
+    def _set_keys(self, columns: Sequence[Any], computed: dict[str, Any]) -> Self:
         """Sets the group keys from the arguments of ``group_by()``, adds computed keys as columns, and returns self."""
         self._by = tuple(columns)
         are_names = all(isinstance(column, str) for column in columns) and len(set(columns)) == len(columns)
@@ -100,7 +107,7 @@ class Grouped(Generic[DatasetT]):
     if not TYPE_CHECKING:
 
         def __getattr__(self, name):
-            raise missing_name(self, "a grouped dataset", name)
+            raise missing_attribute_error(self, "a grouped dataset", name)
 
     def __getitem__(self, column: Any) -> NoReturn:
         from mrcore.dataflow.diagnostics.guesses import CallError
@@ -131,7 +138,7 @@ class Grouped(Generic[DatasetT]):
             DE       3    60.5    32.0
             FR       1    7.25    0.0
         """
-        is_plain = not aggregates and are_plain(self._plan, results) and not self._replaced
+        is_plain = not aggregates and are_plain_aggregates(self._plan, results) and not self._replaced
         if not is_plain:
             from mrcore.dataflow.expr.selection import named_columns
 
@@ -139,7 +146,7 @@ class Grouped(Generic[DatasetT]):
         for name in results:
             if name in self._by:
                 raise UsageError(f"duplicate column name: {name!r} is a key column: rename the aggregate with alias()")
-        return self._grouped(self._plan, results) if is_plain else self._of_expressions(results)
+        return self._grouped(self._plan, results) if is_plain else self._aggregate_expressions(results)
 
     def _restate(self, error: UsageError, call: Any, frame: Any) -> None:
         """Rewrites the message of a type error so that it quotes the expression as the user wrote it."""
@@ -147,9 +154,9 @@ class Grouped(Generic[DatasetT]):
 
         restate(error, call, frame, self._make(self._unkeyed[0]), self._by)
 
-    def _of_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+    def _aggregate_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
         """Plans ``agg()`` for general expressions, as opposed to plain aggregate objects such as ``mr.sum("v")``."""
-        from mrcore.dataflow.methods.aggregation import aggregate, before_keys, with_lists
+        from mrcore.dataflow.methods.aggregation import aggregate, preserve_shadowed_columns, with_lists
 
         def group(rows: Dataset[Any], objects: dict[str, Any]) -> Dataset[Any]:
             return self._grouped(rows.plan, objects)
@@ -161,7 +168,7 @@ class Grouped(Generic[DatasetT]):
         is_whole = type(self) in (Grouped, OrderedGroups)
         unkeyed = self._make(self._unkeyed[0])
         keys = self._unkeyed[1]
-        keyed, expressions = before_keys(unkeyed, keys, with_lists(results, implodes=is_whole))
+        keyed, expressions = preserve_shadowed_columns(unkeyed, keys, with_lists(results, implodes=is_whole))
         try:
             groups = planned(keyed, expressions)
         except UsageError as error:  # the error must name the user's column, not its temporary copy
@@ -172,7 +179,9 @@ class Grouped(Generic[DatasetT]):
             # called, so attach the old plan now; see unbounded/begun_streams.py.
             keywords = [name for name, is_keyword in self._replaced.items() if is_keyword]
             with contextlib.suppress(UsageError):  # if the old plan is invalid, no earlier release can have run it
-                vars(groups.plan)["reading_keys"] = planned(*before_keys(unkeyed, keys, results, keywords)).plan
+                vars(groups.plan)["reading_keys"] = planned(
+                    *preserve_shadowed_columns(unkeyed, keys, results, keywords)
+                ).plan
         return groups
 
     def _grouped(self, plan: Node, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
@@ -181,7 +190,7 @@ class Grouped(Generic[DatasetT]):
 
     def _group_node(self, plan: Node, results: dict[str, Any]) -> GroupBy:
         """Builds the ``GroupBy`` node. Order-sensitive aggregates get the rows in event-time order, if there is one."""
-        tell_of_keys(plan, self._by)
+        note_float_keys(plan, self._by)
         rows, aggregates = aggregates_of(plan, results)
         if any(aggregate.definition.is_order_sensitive for aggregate in aggregates) and has_event_time(rows):
             from mrcore.plan.keyed import in_time_order
@@ -282,7 +291,7 @@ class Grouped(Generic[DatasetT]):
             DE       60.5
             FR       7.25
         """
-        return self._of_each("sum")
+        return self._aggregate_each_column("sum")
 
     def mean(self) -> Dataset[dict[str, Any]]:
         """Returns the mean of each non-key column.
@@ -295,7 +304,7 @@ class Grouped(Generic[DatasetT]):
             2025  23.625
             2026  10.25
         """
-        return self._of_each("mean")
+        return self._aggregate_each_column("mean")
 
     def median(self) -> Dataset[dict[str, Any]]:
         """Returns the median of each non-key column.
@@ -308,7 +317,7 @@ class Grouped(Generic[DatasetT]):
             DE       12.5
             FR       7.25
         """
-        return self._of_each("median")
+        return self._aggregate_each_column("median")
 
     def min(self) -> Dataset[dict[str, Any]]:
         """Returns the minimum of each non-key column.
@@ -321,7 +330,7 @@ class Grouped(Generic[DatasetT]):
             DE       2025  8.0
             FR       2025  7.25
         """
-        return self._of_each("min")
+        return self._aggregate_each_column("min")
 
     def max(self) -> Dataset[dict[str, Any]]:
         """Returns the maximum of each non-key column.
@@ -334,7 +343,7 @@ class Grouped(Generic[DatasetT]):
             DE       2026  40.0
             FR       2025  7.25
         """
-        return self._of_each("max")
+        return self._aggregate_each_column("max")
 
     def first(self) -> Dataset[dict[str, Any]]:
         """Returns the first row of each group.
@@ -347,7 +356,7 @@ class Grouped(Generic[DatasetT]):
             DE       2025  40.0
             FR       2025  7.25
         """
-        return self._of_each("first")
+        return self._aggregate_each_column("first")
 
     def last(self) -> Dataset[dict[str, Any]]:
         """Returns the last row of each group.
@@ -360,7 +369,7 @@ class Grouped(Generic[DatasetT]):
             DE       2026  8.0
             FR       2025  7.25
         """
-        return self._of_each("last")
+        return self._aggregate_each_column("last")
 
     def n_unique(self) -> Dataset[dict[str, Any]]:
         """Returns the number of distinct values in each non-key column.
@@ -373,9 +382,9 @@ class Grouped(Generic[DatasetT]):
             DE       2     3
             FR       1     1
         """
-        return self._of_each("n_unique")
+        return self._aggregate_each_column("n_unique")
 
-    def _of_each(self, method: str) -> Dataset[dict[str, Any]]:
+    def _aggregate_each_column(self, method: str) -> Dataset[dict[str, Any]]:
         """Applies the aggregate ``method``, such as ``sum``, to each non-key column."""
         from mrcore.dataflow.expr.expressions import all_columns
         from mrcore.dataflow.methods.summary import is_summable
@@ -409,10 +418,10 @@ class Grouped(Generic[DatasetT]):
             FR       2025  7.25
         """
         from mrcore.dataflow.expr.selection import column_names
-        from mrcore.dataflow.methods.row_methods import restored
+        from mrcore.dataflow.methods.row_methods import restore_columns
 
         non_keys = [name for name in column_names("head", self._plan) if name not in self._by]
-        return restored(self.top(n, self._by[0]), [*self._by, *non_keys])
+        return restore_columns(self.top(n, self._by[0]), [*self._by, *non_keys])
 
     def top(self, count: int, *columns: str, descending: bool | Sequence[bool] = True) -> Dataset[dict[str, Any]]:
         """Returns the top-N rows of each group, largest first. Groups are sorted by key.
@@ -462,7 +471,7 @@ class OrderedGroups(Grouped[Any]):
         raise UsageError("top() and head() sort the groups by key: remove maintain_order=True")
 
 
-def are_plain(plan: Node, results: dict[str, Any]) -> bool:
+def are_plain_aggregates(plan: Node, results: dict[str, Any]) -> bool:
     """Whether all results are aggregate objects, such as ``mr.sum("v")``, over columns that need no conversion."""
     for result in results.values():
         if (function := identify(result)) is None:
@@ -479,7 +488,7 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
 
     It raises the errors of :meth:`Grouped.agg`.
     """
-    row_aggregates = [_checked(name, aggregate) for name, aggregate in results.items()]
+    row_aggregates = [_to_row_aggregate(name, aggregate) for name, aggregate in results.items()]
     plan = with_field_columns(plan, [column for aggregate in row_aggregates for column in aggregate.columns])
     plan, aggregates = fit_aggregates(plan, row_aggregates)
     types = key_types(plan)
@@ -487,7 +496,7 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
         for column in [name for name in row_aggregate.columns if not name.startswith(PARSED)]:
             is_key = row_aggregate.definition.takes == "any"
             is_passed_through = row_aggregate.function == "count" or (
-                row_aggregate.function in _CARRYING and plan.is_bounded
+                row_aggregate.function in _PASS_THROUGH_AGGREGATES and plan.is_bounded
             )
             if not is_passed_through:
                 refuse_arrow_value(plan, column)
@@ -511,7 +520,7 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
     return plan, aggregates
 
 
-def _checked(name: str, aggregate: Any) -> RowAggregate:
+def _to_row_aggregate(name: str, aggregate: Any) -> RowAggregate:
     """Validates an object such as ``mr.sum("v")``, and converts it to a ``RowAggregate`` with the output ``name``."""
     identity = identify(aggregate)
     if identity is None:

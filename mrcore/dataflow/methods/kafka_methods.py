@@ -6,7 +6,7 @@ import functools
 from collections.abc import Mapping
 from typing import Any, Literal, cast, overload
 
-from mrcore.dataflow.arguments import Path, explains_methods, function_of
+from mrcore.dataflow.arguments import Path, explains_methods, require_function
 from mrcore.dataflow.executors import with_limits
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.plan.properties import columns_of, element_type
@@ -188,7 +188,7 @@ class KafkaMethods:
         label = name or _default_name(topic, form, is_exact=is_exact)
         if delete is not None or headers is not None or timestamp is not None:
             dataset = _with_attributes(dataset, form, delete, headers, timestamp)
-        dataset, form = _fitted(dataset, form)
+        dataset, form = _fit_to_message_form(dataset, form)
         # Fail now if the client library is missing.
         confluent()
         sink_class = TransactionalKafkaSink if is_exact else KafkaSink
@@ -216,7 +216,7 @@ def _checked_form(key: Names | None, format_name: str | None, encode: Encode | N
     names = () if key is None else tuple(key) if isinstance(key, list | tuple) else (key,)
     if not all(isinstance(name, str) for name in names) or len(set(names)) < len(names):
         raise UsageError(f"write_kafka(key={key!r}): name distinct columns; add computed ones with with_columns()")
-    function = None if encode is None else function_of("write_kafka", encode)
+    function = None if encode is None else require_function("write_kafka", encode)
     return MessageForm(
         format_name if format_name in FORMATS else "jsonl", cast("tuple[str, ...]", names), None, function
     )
@@ -247,14 +247,14 @@ def _with_attributes(
     from mrcore.connectors.kafka.outgoing import DELETE, HEADER_PREFIX, HEADERS, TIMESTAMP
     from mrcore.dataflow.expr.deletions import with_delete_flag
     from mrcore.dataflow.expr.expressions import Expr, lit
-    from mrcore.dataflow.expr.selection import column_names, no_columns
+    from mrcore.dataflow.expr.selection import column_names, unknown_schema_error
     from mrcore.dataflow.methods.row_methods import column
 
     if delete is not None and not form.key:
         raise UsageError("write_kafka(delete=...) needs key=, because a Kafka tombstone deletes by key")
     rows = dataset if columns_of(dataset.plan) is not None else dataset._rows(needs_types=True)
     if columns_of(rows.plan) is None:
-        raise no_columns("write_kafka", rows.plan)
+        raise unknown_schema_error("write_kafka", rows.plan)
     rows, delete_flag = with_delete_flag("write_kafka", rows, delete, form.key)
     names = column_names("write_kafka", rows.plan)
 
@@ -310,14 +310,14 @@ def _is_plain(name: str) -> bool:
     return not any(character in '"\\' or character < " " for character in name)
 
 
-def _fitted(dataset: Dataset[Any], form: MessageForm) -> tuple[Dataset[Any], MessageForm]:
+def _fit_to_message_form(dataset: Dataset[Any], form: MessageForm) -> tuple[Dataset[Any], MessageForm]:
     """Adapts a dataset and a message layout to each other. Returns the dataset to stage, and the final layout.
 
     Raises:
         UsageError: the elements do not have the columns that the form needs.
     """
     from mrcore.connectors.kafka.outgoing import DELETE, MessageForm, value_of
-    from mrcore.dataflow.expr.selection import no_columns
+    from mrcore.dataflow.expr.selection import unknown_schema_error
 
     is_json = form.format == "jsonl" and form.encode is None
     if columns_of(dataset.plan) is None and (form.key or form.format == "csv"):
@@ -325,7 +325,7 @@ def _fitted(dataset: Dataset[Any], form: MessageForm) -> tuple[Dataset[Any], Mes
             dataset = dataset._rows(needs_types=True)
         may_be_dicts = is_json and element_type(dataset.plan) is None
         if columns_of(dataset.plan) is None and not may_be_dicts:
-            raise no_columns("write_kafka", dataset.plan)
+            raise unknown_schema_error("write_kafka", dataset.plan)
     names = [column.name for column in columns_of(dataset.plan) or ()]
     if DELETE in names:
         del names[names.index(DELETE) :]

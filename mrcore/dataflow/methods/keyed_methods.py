@@ -16,7 +16,7 @@ from mrcore.errors import UsageError
 from mrcore.formats.row_form import NUMBERS, Column
 from mrcore.plan import nodes
 from mrcore.plan.clocks import clocked, is_event_time, is_operator, timed_origins
-from mrcore.plan.joins import joined_columns, renamed
+from mrcore.plan.joins import joined_columns, right_output_names
 from mrcore.plan.keyed import key_name, keyed_node, late_for, late_sides, results_of
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
@@ -93,14 +93,14 @@ def interval_join(join: nodes.Join, before: Any, after: Any, name: Any, *, keeps
     columns = joined_columns(join, left, right)
     values: dict[str, Expression] = {column.name: Col(column.name) for column in columns}
     if join.how not in ("semi", "anti"):
-        right_outputs = renamed(join, [column.name for column in left], [column.name for column in right])
+        right_outputs = right_output_names(join, [column.name for column in left], [column.name for column in right])
         values |= {new: Col(right_name(old)) for new, old in right_outputs}
     for left_key, right_key in zip(join.left_on, join.right_on, strict=True) if join.how in ("right", "outer") else ():
-        values[left_key] = _either(keyed, left_key, right_name(right_key))
+        values[left_key] = _coalesce_columns(keyed, left_key, right_name(right_key))
     return nodes.InnerSelect(keyed, tuple(values.items()))
 
 
-def _either(rows: Node, first: str, second: str) -> Expression:
+def _coalesce_columns(rows: Node, first: str, second: str) -> Expression:
     """Returns the expression ``coalesce(first, second)`` over two columns of ``rows``."""
     from mrcore.dataflow.expr.expressions import Expr, coalesce
     from mrcore.plan.coercion import fit_expression
@@ -186,12 +186,12 @@ def is_by_event_time(sides: Sequence[Node], on: Sequence[str]) -> bool:
     if not all(rows.is_bounded for rows in sides):
         return True
     return all(
-        is_event_time(rows, name) or (_is_of_operators(rows) and not _is_number(rows, name))
+        is_event_time(rows, name) or (_is_timed_by_operators(rows) and not _is_number(rows, name))
         for rows, name in zip(sides, on, strict=True)
     )
 
 
-def _is_of_operators(rows: Node) -> bool:
+def _is_timed_by_operators(rows: Node) -> bool:
     """Whether all event times of the rows come from stream operators, such as windows, and not ``with_time()``."""
     return all(map(is_operator, timed_origins(rows)))
 

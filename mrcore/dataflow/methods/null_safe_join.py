@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from mrcore.engine.expr.expressions import Call, Col, Expression, Lit
 from mrcore.plan import nodes
 from mrcore.plan.clocks import has_event_time
-from mrcore.plan.json_keys import without_others
+from mrcore.plan.json_keys import without_extra_keys
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA, unused_name
 
@@ -58,5 +58,5 @@ def null_safe_join(join: nodes.Join, *, keeps_keys: bool) -> nodes.Node:
 def _projected(rows: nodes.Node, names: list[str]) -> nodes.Select:
     """Projects rows to the named columns. JSON keys outside the schema are dropped with a note, as by ``drop()``."""
     is_timed = not rows.is_bounded or has_event_time(rows)  # the step that prints the note would lose the event times
-    source = rows if is_timed else without_others(rows, columns_of(rows) or ())
+    source = rows if is_timed else without_extra_keys(rows, columns_of(rows) or ())
     return nodes.SelectRemaining(source, tuple([(name, Col(name)) for name in names]))

@@ -7,7 +7,7 @@ from typing import Any
 from mrcore.dataflow.expr.expressions import Expr
 from mrcore.dataflow.expr.selection import column_names
 from mrcore.dataflow.methods.column_checks import order_of
-from mrcore.dataflow.methods.row_methods import column, with_only
+from mrcore.dataflow.methods.row_methods import column, project_columns
 from mrcore.engine.expr.expressions import Col
 from mrcore.plan.nodes import Select
 from mrcore.plan.properties import schema_of
@@ -38,21 +38,21 @@ class OperandColumns:
         self._method = method
         self.rows = rows
         self.names = column_names(method, rows.plan)
-        self._taken = {*reserved, *(schema_of(rows.plan) or ())}
+        self._reserved_names = {*reserved, *(schema_of(rows.plan) or ())}
         self._columns = set(self.names)
         self._temporary: dict[str, str] = {}
 
     def new_name(self, name: str) -> str:
         """Reserves and returns an unused column name that is based on ``name``."""
-        name = unused_name(name, self._taken)
-        self._taken.add(name)
+        name = unused_name(name, self._reserved_names)
+        self._reserved_names.add(name)
         return name
 
     def field(self, name: str) -> Field:
         """Returns the schema entry of a column."""
         return (schema_of(self.rows.plan) or NO_COLUMNS).field(name)
 
-    def of(self, values: Expr, *, is_planned: bool = False) -> str:
+    def column_for(self, values: Expr, *, is_planned: bool = False) -> str:
         """Returns the name of a column that holds ``values``, adding a temporary column if there is none yet.
 
         Args:
@@ -78,18 +78,20 @@ class OperandColumns:
         Raises:
             UsageError: the values cannot be sorted.
         """
-        name = self.of(values)
+        name = self.column_for(values)
         order_of(self._method, self.rows.plan, [name], False)
-        return self.of(Expr(sort_key_of(self.rows.plan, name)), is_planned=True)
+        return self.column_for(Expr(sort_key_of(self.rows.plan, name)), is_planned=True)
 
     def projected(self) -> Dataset[Any]:
         """Returns the rows with only the original and temporary columns. Other JSON keys are dropped with a note."""
-        return with_only(self._method, self.rows, {name: name for name in (*self.names, *self._temporary.values())})
+        return project_columns(
+            self._method, self.rows, {name: name for name in (*self.names, *self._temporary.values())}
+        )
 
 
 def as_timestamps(operands: OperandColumns, name: str) -> str:
     """Converts a date column to timestamps and returns the new column's name. Other columns keep their name."""
-    return operands.of(column(name).timestamp()) if operands.field(name).column.type == "date" else name
+    return operands.column_for(column(name).timestamp()) if operands.field(name).column.type == "date" else name
 
 
 def parsed_times(operands: OperandColumns, name: str) -> Expr:

@@ -6,7 +6,7 @@ from typing import Any
 
 from mrcore.dataflow.expr.expressions import Expr, all_of, lit
 from mrcore.dataflow.expr.selection import column_names, existing_names
-from mrcore.dataflow.methods.row_methods import NUMBERS, as_key, column, new_name, with_only
+from mrcore.dataflow.methods.row_methods import NUMBERS, as_key, column, new_name, project_columns
 from mrcore.errors import UsageError
 from mrcore.plan.lists import field_names, is_ambiguous
 from mrcore.plan.properties import schema_of
@@ -95,7 +95,7 @@ def unnested(rows: Rows, columns: Any) -> Rows:
             sources[key] = new_name(rows, f"field {len(sources)}") if name in objects else name
             if name in objects:
                 fields[sources[key]] = value
-    return with_only("unnest", rows.with_columns(**fields) if fields else rows, sources)
+    return project_columns("unnest", rows.with_columns(**fields) if fields else rows, sources)
 
 
 def _fields_of(rows: Rows, name: str) -> dict[str, Expr]:

@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.base.notes import rewritten_notes
-from mrcore.dataflow.arguments import flag_for_each
+from mrcore.dataflow.arguments import flags_per_sort_key
 from mrcore.dataflow.expr.expressions import Expr
 from mrcore.dataflow.expr.selection import column_names, existing_names, expressions_of
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
-from mrcore.plan.json_keys import may_have_more
+from mrcore.plan.json_keys import may_have_extra_keys
 from mrcore.plan.partition_wise import partition_wise
 from mrcore.plan.properties import columns_of, has_all_columns, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, unused_name
@@ -36,7 +36,7 @@ def column(name: str) -> Expr:
     return Expr(Col(name))
 
 
-def as_read(rows: nodes.Node, values: Any) -> Expr:
+def with_parsed_numbers(rows: nodes.Node, values: Any) -> Expr:
     """Wraps an expression as an ``Expr``, and parses it if it is a text column of numbers, such as ``9, NA``.
 
     A plain copy of such a column would no longer be recognized as numeric.
@@ -58,7 +58,7 @@ def null_of(like: Column) -> Expr:
     return Expr(Lit(None, like.type))
 
 
-def apart_from_nulls(values: Expr, kind: str) -> tuple[Expr, Expr]:
+def split_null_flag(values: Expr, kind: str) -> tuple[Expr, Expr]:
     """Splits values of type ``kind`` into two non-null expressions: a null flag, and the value or a zero."""
     zero = Expr(Lit("", kind)) if kind == "json" else _ZEROS.get(kind, 0)
     return values.is_null().cast(int), values.fill_null(zero)
@@ -69,19 +69,23 @@ def new_name(rows: Rows, name: str, *reserved: str) -> str:
     return unused_name(name, (*(schema_of(rows.plan) or ()), *reserved))
 
 
-def with_only(method: str, rows: Rows, names: Mapping[str, str]) -> Rows:
+def project_columns(method: str, rows: Rows, names: Mapping[str, str]) -> Rows:
     """Selects and renames columns; ``names`` maps new names to old ones. Unknown JSON keys are dropped with a note."""
-    from mrcore.plan.json_keys import without_others
+    from mrcore.plan.json_keys import without_extra_keys
 
     if not names:
         raise UsageError(f"{method}() would leave no column: keep at least one")
-    source = without_others(rows.plan, columns_of(rows.plan) or ())
+    source = without_extra_keys(rows.plan, columns_of(rows.plan) or ())
     return type(rows)(nodes.SelectRemaining(source, tuple([(new, Col(old)) for new, old in names.items()])))
 
 
-def restored(rows: Rows, names: Sequence[str]) -> Rows:
+def restore_columns(rows: Rows, names: Sequence[str]) -> Rows:
     """Returns the rows with exactly the columns ``names``, in that order, which drops any temporary columns."""
-    return rows if column_names("select", rows.plan) == [*names] else with_only("select", rows, {n: n for n in names})
+    return (
+        rows
+        if column_names("select", rows.plan) == [*names]
+        else project_columns("select", rows, {n: n for n in names})
+    )
 
 
 def renamed(rows: Rows, mapping: Mapping[str, str] | Callable[[str], str], *, strict: bool) -> Rows:
@@ -97,7 +101,7 @@ def renamed(rows: Rows, mapping: Mapping[str, str] | Callable[[str], str], *, st
         if not isinstance(new, str) or new in old_by_new:
             raise UsageError(f"cannot rename {old!r} to {new!r}: the new name must be a str, and must be unique")
         old_by_new[new] = old
-    return with_only("rename", rows, old_by_new)
+    return project_columns("rename", rows, old_by_new)
 
 
 def sorted_rows(rows: Rows, keys: Sequence[Any], descending: Any, nulls_last: Any) -> Rows:
@@ -109,20 +113,20 @@ def sorted_rows(rows: Rows, keys: Sequence[Any], descending: Any, nulls_last: An
     computed = dict[str, Expr]()
     order = dict[str, bool]()
     flags = [
-        flag_for_each(descending, len(sort_keys), "descending"),
-        flag_for_each(nulls_last, len(sort_keys), "nulls_last"),
+        flags_per_sort_key(descending, len(sort_keys), "descending"),
+        flags_per_sort_key(nulls_last, len(sort_keys), "nulls_last"),
     ]
     for number, (key, descends, has_nulls_last) in enumerate(zip(sort_keys, *flags, strict=True), 1):
         # sort_by() treats null as the smallest value, so any other placement needs an extra key.
         if descends != has_nulls_last and not _is_never_null(rows.plan, key):
             name = new_name(rows, f"null {number}")
-            computed[name] = as_read(rows.plan, key).is_null().cast(int)
+            computed[name] = with_parsed_numbers(rows.plan, key).is_null().cast(int)
             order[name] = not has_nulls_last
         if type(key) is not Col:
             computed[name := new_name(rows, f"key {number}")] = Expr(key)
         order.setdefault(key.name if type(key) is Col else name, descends)
     rows = rows.with_columns(**computed) if computed else rows
-    return restored(rows.sort_by(*order, descending=[*order.values()]), names)
+    return restore_columns(rows.sort_by(*order, descending=[*order.values()]), names)
 
 
 def _is_never_null(rows: nodes.Node, key: Any) -> bool:
@@ -160,7 +164,7 @@ def unique_rows(rows: Rows, subset: Any, keep: str, *, maintain_order: bool) -> 
     names = column_names("unique", rows.plan)
     if subset is None and keep != "none" and not maintain_order and _are_scalars(rows):
         return rows.distinct()
-    if subset is None and may_have_more(rows.plan):  # prints a note about JSON keys that are not compared
+    if subset is None and may_have_extra_keys(rows.plan):  # prints a note about JSON keys that are not compared
         rows = with_known_columns("unique", rows)
     keys = names if subset is None else existing_names("unique", rows.plan, [subset])
     if not keys:
@@ -171,7 +175,7 @@ def unique_rows(rows: Rows, subset: Any, keep: str, *, maintain_order: bool) -> 
         aggregates = [
             column(name).last() if keep == "last" else column(name).first() for name in names if name not in keys
         ]
-        return restored(rows.group_by(*keys).agg(aggregates), names)
+        return restore_columns(rows.group_by(*keys).agg(aggregates), names)
     purpose = ("unique", tuple(keys), keep, maintain_order)
     return per_partition(rows, keys, purpose, lambda part: _one_per_key(part, keys, keep, maintain_order))
 
@@ -189,7 +193,7 @@ def _one_per_key(rows: Rows, keys: Sequence[str], keep: str, maintain_order: boo
         result = _with_keys_in(rows, unique_keys, keys)
     else:
         result = type(rows)(nodes.Best(rows.plan, tuple(keys), ((order, keep == "last"),), 1))
-    return restored(by_position(result, order) if maintain_order else result, names)
+    return restore_columns(by_position(result, order) if maintain_order else result, names)
 
 
 def _are_scalars(rows: Rows) -> bool:
@@ -204,13 +208,15 @@ def _with_keys_in(left: Rows, right: Rows, keys: Sequence[str]) -> Rows:
     parts: list[Expr] = []
     for key in keys:
         values = as_key(right.plan, key)
-        parts += apart_from_nulls(values, schema[key].type if type(values.made) is Col else "string")
+        parts += split_null_flag(values, schema[key].type if type(values.made) is Col else "string")
     on = {new_name(left, f"join key {number}", *names): part for number, part in enumerate(parts, 1)}
     right = right.select(*[column(name) for name in names if name not in keys], **on)
     return left.with_columns(**on).join(right, [*on], "semi").drop([column(name) for name in on])
 
 
-def join_apart(left: Rows, right: Rows, keys: Sequence[Sequence[str]], suffix: str, maintain_order: str) -> Rows:
+def full_join_with_both_keys(
+    left: Rows, right: Rows, keys: Sequence[Sequence[str]], suffix: str, maintain_order: str
+) -> Rows:
     """Returns an outer join that keeps the keys of both sides."""
     names = column_names("join", right.plan)
     # First plan a join of the keys alone, so that errors and notes name the user's columns, not the copies below.
@@ -235,7 +241,7 @@ def cross_join(left: Rows, right: Rows, suffix: str, maintain_order: str) -> Row
 
 def with_known_columns(method: str, rows: Rows) -> Rows:
     """Adds a projection that names all known columns, so that a text scan validates the values of each one."""
-    return with_only(method, rows, {name: name for name in column_names(method, rows.plan)})
+    return project_columns(method, rows, {name: name for name in column_names(method, rows.plan)})
 
 
 def sampled(rows: Rows, count: int, seed: int) -> Rows:
@@ -260,7 +266,7 @@ def concatenated(parts: list[Rows], how: str) -> Rows:
         for index, rows in enumerate(parts):
             names = column_names("concat", rows.plan)
             missing = {name: null_of(field) for name, field in all_columns.items() if name not in names}
-            parts[index] = restored(rows.with_columns(**missing) if missing else rows, [*all_columns])
+            parts[index] = restore_columns(rows.with_columns(**missing) if missing else rows, [*all_columns])
     return parts[0].union(*parts[1:])
 
 

@@ -34,25 +34,25 @@ def slice_of(method: str, rows: Rows, offset: int, length: int | None) -> Rows:
 def rows_between(method: str, rows: Rows, start: int, stop: int | None) -> Rows:
     """Returns ``rows[start:stop]``, with the semantics of a Python list slice."""
     stop = None if stop is None else _clamped(stop)
-    return type(rows)(nodes.Slice(_checked(method, rows), _clamped(start), stop))
+    return type(rows)(nodes.Slice(_sliceable_plan(method, rows), _clamped(start), stop))
 
 
 def reversed_rows(rows: Rows) -> Rows:
     """Returns the rows in reverse order."""
-    return type(rows)(nodes.Slice(_checked("reverse", rows._rows()), is_reversed=True))
+    return type(rows)(nodes.Slice(_sliceable_plan("reverse", rows._rows()), is_reversed=True))
 
 
 def every_nth(rows: Rows, n: int, offset: int) -> Rows:
     """Implements :meth:`mrcore.Dataset.gather_every`."""
     step = _clamped(whole_number(n, 1, "n of gather_every()"))
     first = _clamped(whole_number(offset, 0, "the offset of gather_every()"))
-    rows = type(rows)(_checked("gather_every", rows))
+    rows = type(rows)(_sliceable_plan("gather_every", rows))
     rows, name = numbered(rows, shows_order=True)
     position = column(name)
     return rows.filter(position >= first, position % step == first % step).drop(position)
 
 
-def _checked(method: str, rows: Rows) -> nodes.Node:
+def _sliceable_plan(method: str, rows: Rows) -> nodes.Node:
     """Checks that the rows are bounded and have a schema, and returns a plan that columnar files can store.
 
     JSON keys outside the schema are dropped, as by ``drop()``.

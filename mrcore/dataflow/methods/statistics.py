@@ -42,10 +42,10 @@ def statistic_of(dataset: Rows, method: str, arguments: Mapping[str, Any]) -> An
     for name, value in arguments.items():
         if value is not (... if name == "default" else None):
             raise argument_of_statistic(method, value)
-    return _of_each(method, dataset)
+    return _statistic_per_column(method, dataset)
 
 
-def _of_each(method: str, rows: Rows) -> Rows:
+def _statistic_per_column(method: str, rows: Rows) -> Rows:
     """Returns one row with the aggregate ``method`` of each column, or null where it does not apply to the type."""
     rows = rows._rows()
     nulls = {}

@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from mrcore.dataflow.arguments import function_of, warn
+from mrcore.dataflow.arguments import require_function, warn
 from mrcore.engine.operators.user_functions import MAP_PARTITIONS
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 def with_partition_function(plan: Node, function: Any) -> Node:
     """Implements :meth:`mrcore.Dataset.map_partitions`."""
-    function = function_of(MAP_PARTITIONS, function)
+    function = require_function(MAP_PARTITIONS, function)
     if _is_stream(plan):
         raise UsageError(
             "map_partitions() needs bounded partitions, but a stream is unbounded: use map() or map_batches(), and "
@@ -37,9 +37,9 @@ def with_partition_function(plan: Node, function: Any) -> Node:
 
 def with_job(plan: Node, job_or_class: MapReduce | type[MapReduce], reducers: int | None) -> Node:
     """Implements :meth:`mrcore.Dataset.map_reduce`."""
-    from mrcore.dataflow.mapreduce import check_job_reducers, object_of, steps_of
+    from mrcore.dataflow.mapreduce import check_job_reducers, job_instance_of, steps_of
 
-    job = object_of(job_or_class)
+    job = job_instance_of(job_or_class)
     name = type(job).__name__
     check_job_reducers(reducers)
     if _is_stream(plan):

@@ -23,7 +23,7 @@ from mrcore.dataflow.expr.placeholders import (
 )
 from mrcore.dataflow.expr.selection import is_bool
 from mrcore.dataflow.methods.operand_columns import OperandColumns, as_timestamps, parsed_times
-from mrcore.dataflow.methods.row_methods import as_read, column
+from mrcore.dataflow.methods.row_methods import with_parsed_numbers, column
 from mrcore.engine.analytic.steps import Over, SingleJoin, SortKey, WindowFunction
 from mrcore.engine.expr.expressions import TIMES, Col
 from mrcore.errors import UsageError, type_error
@@ -63,12 +63,12 @@ def with_windows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dict
     if not rows.plan.is_bounded:
         raise UsageError(f"{first.name} needs all rows, but a stream is unbounded: use group_by().agg().changes()")
     operands = OperandColumns(first.method, rows, expressions)
-    windows = _Windows(operands)
+    windows = _WindowPlanner(operands)
     inner_fields = {field.name for field in (schema_of(rows.plan) or NO_COLUMNS).inner}
 
     def flattened(leaf: Col | Lit) -> Expression:
         """Copies a nested field to a temporary column, because fields do not survive a projection."""
-        return Col(operands.of(Expr(leaf))) if type(leaf) is Col and leaf.name in inner_fields else leaf
+        return Col(operands.column_for(Expr(leaf))) if type(leaf) is Col and leaf.name in inner_fields else leaf
 
     def computed(leaf: Col | Lit) -> Expression:
         return windows.result_of(leaf).unresolved if isinstance(leaf, Aggregated) else leaf
@@ -80,7 +80,7 @@ def with_windows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dict
     return windows.added_to(operands.projected()), results, operands.names
 
 
-class _Windows:
+class _WindowPlanner:
     """Collects window functions and aggregates by their partition keys, and builds their plan nodes."""
 
     def __init__(self, operands: OperandColumns) -> None:
@@ -134,7 +134,7 @@ class _Windows:
 
     def _partition_key(self, key: Expression) -> str:
         """Returns the name of the column that holds a partition key, with timedeltas as microseconds."""
-        return self._operands.of(self._as_number(self._operands.of(Expr(key))))
+        return self._operands.column_for(self._as_number(self._operands.column_for(Expr(key))))
 
     def _sort_keys(self, order: Sequence[OrderKey]) -> tuple[SortKey, ...]:
         sort_key = self._operands.sort_key
@@ -167,7 +167,7 @@ class _Windows:
         if method in ("len", "row_number"):  # these count rows, regardless of their values
             order = self._sort_keys(window.order) if method == "row_number" else ()
             return self._add(keys, replace(function, function="len" if method == "len" else "cum_count", order=order))
-        argument = operands.of(as_read(operands.rows.plan, window.arguments[0]))
+        argument = operands.column_for(with_parsed_numbers(operands.rows.plan, window.arguments[0]))
         if method.startswith("rank"):
             return self._add(keys, self._rank(function, argument, window))
         if options.period is None:
@@ -179,14 +179,16 @@ class _Windows:
 
             check_order(operands.rows.plan, value_of(schema_of(operands.rows.plan) or NO_COLUMNS, Col(argument)))
             if (texts := sortable_text(operands.rows.plan, argument, in_any_spelling=True)) is not None:
-                extremes = self._add(keys, replace(function, argument=operands.of(Expr(texts), is_planned=True)))
+                extremes = self._add(
+                    keys, replace(function, argument=operands.column_for(Expr(texts), is_planned=True))
+                )
                 return Expr(original_text(extremes.unresolved))
         is_timedelta = self._is_timedelta(argument)
         values = self._as_number(argument)
         if method.endswith(("sum", "mean")):
-            result = self._sum(keys, function, operands.of(values))
+            result = self._sum(keys, function, operands.column_for(values))
         else:
-            result = self._add(keys, replace(function, argument=operands.of(values)))
+            result = self._add(keys, replace(function, argument=operands.column_for(values)))
         return call("dt.from_microseconds", result) if is_timedelta and method != "cum_count" else result
 
     def _rank(self, function: WindowFunction, argument: str, window: Ordered) -> WindowFunction:
@@ -207,9 +209,9 @@ class _Windows:
         operands = self._operands
         numbers = column(argument)
         if is_bool(operands.rows.plan, numbers.made):
-            argument = operands.of((numbers & True).cast(int))
+            argument = operands.column_for((numbers & True).cast(int))
         elif operands.field(argument).column.type not in ("int", "float"):
-            argument = operands.of(numbers + 0)  # + 0 rejects non-numbers, and parses a text column of numbers
+            argument = operands.column_for(numbers + 0)  # + 0 rejects non-numbers, and parses a text column of numbers
         kind = operands.field(argument).column.type
         if kind in TIMES:
             raise type_error(function.name, f"needs numbers, got {kind}: subtract a time first, or use dt.epoch()")
@@ -223,7 +225,7 @@ class _Windows:
         """Returns the function with the time frame of ``rolling_*_by()``: a fixed length, or a start time per row."""
         operands = self._operands
         period = window.option.period
-        times = operands.of(Expr(window.arguments[1]))
+        times = operands.column_for(Expr(window.arguments[1]))
         times = as_timestamps(operands, operands.sort_key(parsed_times(operands, times)))
         field = operands.field(times)
         function = replace(function, times=times, order=(SortKey(times),), closed=window.option.closed)
@@ -239,7 +241,7 @@ class _Windows:
             return replace(function, size=size.length)
         # Months, and days in a time zone, vary in length, so compute the start of each row's frame.
         starts = column(times).dt.offset_by(f"-{show_period(size)}")
-        return replace(function, frame_starts=operands.of(starts))
+        return replace(function, frame_starts=operands.column_for(starts))
 
     def _add(self, keys: Keys, function: WindowFunction) -> Expr:
         """Registers a window function under an unused column name, and returns that column."""

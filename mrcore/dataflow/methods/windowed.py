@@ -89,7 +89,7 @@ class Windowed:
             2026-03-02 10:00:00  2026-03-02 10:02:00  bob     1
             2026-03-02 10:02:00  2026-03-02 10:04:00  bob     1
         """
-        groups = WindowGroups(self._plan, (), self._make, self._windows, self._when, self._name)._keyed(
+        groups = WindowGroups(self._plan, (), self._make, self._windows, self._when, self._name)._set_keys(
             columns, computed
         )
         if {*groups._by} & {*BOUNDS}:
@@ -181,10 +181,10 @@ class WindowGroups(Grouped[Any]):
         self._when = when
         self._name = name
 
-    def _of_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+    def _aggregate_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
         """Plans ``agg()`` for general expressions, after checking that no result is named like a window bound."""
         _check_names(results)
-        return super()._of_expressions(results)
+        return super()._aggregate_expressions(results)
 
     def _group_node(self, plan: Node, results: dict[str, Any]) -> GroupBy:
         """Builds the ``GroupBy`` node that yields a row per window and group; see :class:`Windowed`."""

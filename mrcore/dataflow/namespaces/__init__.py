@@ -10,14 +10,19 @@ from __future__ import annotations
 import functools
 from typing import Any
 
-from mrcore.dataflow.arguments import explains_methods, missing_name, refuse_uncalled
+from mrcore.dataflow.arguments import explains_methods, missing_attribute_error, refuse_uncalled
 from mrcore.dataflow.expr.operands import call
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.dataflow.expr.expressions import Expr
 
-SPELLED = {"StringMethods": ".str", "TimeMethods": ".dt", "ListMethods": ".list", "StructMethods": ".struct"}
+NAMESPACE_ACCESSORS = {
+    "StringMethods": ".str",
+    "TimeMethods": ".dt",
+    "ListMethods": ".list",
+    "StructMethods": ".struct",
+}
 
 
 class _Method(functools.partial[Any]):
@@ -74,7 +79,7 @@ class Namespace:
             return attribute if name.startswith("_") else functools.update_wrapper(_Method(attribute), attribute)
 
         def __getattr__(self, name):
-            raise missing_name(self, SPELLED[type(self).__name__], name)
+            raise missing_attribute_error(self, NAMESPACE_ACCESSORS[type(self).__name__], name)
 
     def _call(self, operation: str, *arguments: Any) -> Expr:
         return call(operation, self._values, *arguments)

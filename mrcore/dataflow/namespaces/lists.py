@@ -19,7 +19,7 @@ _ELEMENTS = {
 }  # fmt: skip
 
 
-def _whole(name: str, value: Any) -> Any:
+def _int_operand(name: str, value: Any) -> Any:
     """Validates an integer argument of ``list.NAME()``: an int, an expression, or a column name.
 
     Returns the operand.
@@ -31,7 +31,7 @@ def _whole(name: str, value: Any) -> Any:
     return value
 
 
-def _text(name: str, value: Any) -> Any:
+def _separator_operand(name: str, value: Any) -> Any:
     """Checks that the separator passed to the method ``name`` is a str or an expression, and returns it."""
     if not isinstance(value, str | Operand):
         raise UsageError(f"{name}({value!r}): the separator must be a str or an expression, as in {name}(',')")
@@ -65,7 +65,7 @@ class ListMethods(Namespace):
 
     __slots__ = ()
 
-    def _of_elements(self, name: str, *arguments: Any) -> Expr:
+    def _list_call(self, name: str, *arguments: Any) -> Expr:
         """Returns the expression that applies the operation ``list.NAME`` to these lists."""
         return self._call(f"list.{name}", *arguments, "")  # the planner fills in the element type
 
@@ -80,7 +80,7 @@ class ListMethods(Namespace):
             [3, None, 2]  3
             []            0
         """
-        return self._of_elements("len")
+        return self._list_call("len")
 
     def get(self, index: int | str | Expr, *, null_on_oob: bool = False) -> Expr:
         """The element at a 0-based index. An index out of bounds is an error, or gives null with ``null_on_oob``.
@@ -96,7 +96,7 @@ class ListMethods(Namespace):
             [3, 1, 2]  1       2
             [5]                5
         """
-        return self._of_elements("get", _whole("get", index), bool(null_on_oob))
+        return self._list_call("get", _int_operand("get", index), bool(null_on_oob))
 
     def __getitem__(self, index: int | str | Expr) -> Expr:
         if type(index).__name__ == "slice":
@@ -143,7 +143,7 @@ class ListMethods(Namespace):
             ['red', 'new']  True
             ['blue']        False
         """
-        return self._of_elements("contains", item, bool(nulls_equal))
+        return self._list_call("contains", item, bool(nulls_equal))
 
     def join(self, separator: str | Expr, *, ignore_nulls: bool = True) -> Expr:
         """The strings with a separator between them. Without ``ignore_nulls``, a null among them gives null.
@@ -156,7 +156,7 @@ class ListMethods(Namespace):
             ['red', 'new']  red, new
             ['blue']        blue
         """
-        return self._of_elements("join", _text("list.join", separator), bool(ignore_nulls))
+        return self._list_call("join", _separator_operand("list.join", separator), bool(ignore_nulls))
 
     def sum(self) -> Expr:
         """The sum of the numbers, or the count of true values in a list of bools; 0 if there are none.
@@ -171,7 +171,7 @@ class ListMethods(Namespace):
             [3, 1, 2]  6
             []         0
         """
-        return self._of_elements("sum")
+        return self._list_call("sum")
 
     def mean(self) -> Expr:
         """The mean of the numbers; null if there are none.
@@ -184,7 +184,7 @@ class ListMethods(Namespace):
             [3, 1, 2]  2.0
             []
         """
-        return self._of_elements("mean")
+        return self._list_call("mean")
 
     def min(self) -> Expr:
         """The smallest element. Nulls are ignored, and so is NaN unless there is no other value.
@@ -196,7 +196,7 @@ class ListMethods(Namespace):
             json          int
             [3, None, 2]  2
         """
-        return self._of_elements("min")
+        return self._list_call("min")
 
     def max(self) -> Expr:
         """The largest element. Nulls are ignored, and so is NaN unless there is no other value.
@@ -208,7 +208,7 @@ class ListMethods(Namespace):
             json          int
             [3, None, 2]  3
         """
-        return self._of_elements("max")
+        return self._list_call("max")
 
     def head(self, n: int | str | Expr = 5) -> Expr:
         """A list of the first ``n`` elements.
@@ -221,7 +221,7 @@ class ListMethods(Namespace):
             [3, 1, 2]  [3, 1]
             [5]        [5]
         """
-        return self._of_elements("slice", 0, _whole("head", n))
+        return self._list_call("slice", 0, _int_operand("head", n))
 
     def tail(self, n: int | str | Expr = 5) -> Expr:
         """A list of the last ``n`` elements.
@@ -234,9 +234,9 @@ class ListMethods(Namespace):
             [3, 1, 2]  [1, 2]
             [5]        [5]
         """
-        count = _whole("tail", n)
+        count = _int_operand("tail", n)
         offset = Call("multiply", (count, Lit(-1))) if isinstance(count, Col) else -count
-        return self._of_elements("slice", offset, count)
+        return self._list_call("slice", offset, count)
 
     def slice(self, offset: int | str | Expr, length: int | str | Expr | None = None) -> Expr:
         """The sublist of ``length`` elements that starts at ``offset``; by default up to the end.
@@ -249,7 +249,9 @@ class ListMethods(Namespace):
             [3, 1, 2]  [1, 2]  [1]
             [5]        []      []
         """
-        return self._of_elements("slice", _whole("slice", offset), -1 if length is None else _whole("slice", length))
+        return self._list_call(
+            "slice", _int_operand("slice", offset), -1 if length is None else _int_operand("slice", length)
+        )
 
     def reverse(self) -> Expr:
         """The list in reverse order.
@@ -262,7 +264,7 @@ class ListMethods(Namespace):
             [3, 1, 2]  [2, 1, 3]
             [5]        [5]
         """
-        return self._of_elements("reverse")
+        return self._list_call("reverse")
 
     def sort(self, *, descending: bool = False, nulls_last: bool = False) -> Expr:
         """The sorted list. Strings sort by code point, and NaN is the largest float.
@@ -277,7 +279,7 @@ class ListMethods(Namespace):
             json             json             json
             [3, None, 1, 2]  [None, 1, 2, 3]  [3, 2, 1, None]
         """
-        return self._of_elements("sort", bool(descending), bool(nulls_last))
+        return self._list_call("sort", bool(descending), bool(nulls_last))
 
     def unique(self, *, maintain_order: bool = False) -> Expr:
         """The list without duplicates. It always keeps the order of the elements, regardless of ``maintain_order``.
@@ -289,7 +291,7 @@ class ListMethods(Namespace):
             json             json
             [3, 1, 3, None]  [3, 1, None]
         """
-        return self._of_elements("unique")
+        return self._list_call("unique")
 
     def n_unique(self) -> Expr:
         """The number of distinct elements. Null counts as one.
@@ -301,7 +303,7 @@ class ListMethods(Namespace):
             json             int
             [3, 1, 3, None]  3
         """
-        return self._of_elements("n_unique")
+        return self._list_call("n_unique")
 
 
 class SplittingMethods(Namespace):
@@ -334,7 +336,7 @@ class SplittingMethods(Namespace):
             from mrcore.dataflow.namespaces.patterns import checked_pattern
 
             return self._call("regex.split", checked_pattern("split", by), bool(inclusive))
-        return self._call("list.split", _text("str.split", by), bool(inclusive), "string")
+        return self._call("list.split", _separator_operand("str.split", by), bool(inclusive), "string")
 
     def splitn(self, by: str | Expr, n: int) -> NoReturn:
         """Not supported: expressions cannot create structs. Use ``split(by).list.get(i, null_on_oob=True)``.

@@ -19,7 +19,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.dataflow.expr.expressions import Expr
 
-MOVES_MAX = 1 << 21  # limits the transitions of the automaton of contains_any(), which take 4 bytes each
+# Limits the transitions of the automaton of contains_any(), which take 4 bytes each.
+AUTOMATON_TRANSITIONS_MAX = 1 << 21
 PADDED_MAX = 4096  # the maximum padded length in characters, so that the padding of a batch takes at most 16 MiB
 
 
@@ -160,7 +161,7 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
         if not texts or not all(isinstance(text, str) for text in texts):
             raise UsageError(f"str.contains_any() needs a list of one or more strings, got {patterns!r}")
         pattern_bytes = "".join(texts).encode()
-        if len(pattern_bytes) * len(set(pattern_bytes)) > MOVES_MAX:
+        if len(pattern_bytes) * len(set(pattern_bytes)) > AUTOMATON_TRANSITIONS_MAX:
             remedy = "pass fewer at a time and join the results with |, or use is_in() for whole values"
             raise UsageError(
                 f"str.contains_any(): the search strings are too long ({len(pattern_bytes):,} bytes in total): {remedy}"

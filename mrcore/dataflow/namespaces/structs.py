@@ -64,4 +64,4 @@ def _extracted_group(values: Expr, name: str) -> Expr | None:
     text, pattern = call.arguments
     assert isinstance(pattern, Lit) and isinstance(pattern.value, str)
     keys = group_keys(pattern.value)
-    return values._like(text, name).str.extract(pattern.value, keys.index(name) + 1) if name in keys else None
+    return values._derive(text, name).str.extract(pattern.value, keys.index(name) + 1) if name in keys else None

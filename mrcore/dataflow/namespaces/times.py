@@ -265,7 +265,7 @@ class TimeMethods(Namespace):
             timestamp            timestamp
             2026-03-04 10:15:00  2026-03-02 00:00:00
         """
-        return self._call("dt.truncate", _length(every))
+        return self._call("dt.truncate", _rounding_period(every))
 
     def round(self, every: str | datetime.timedelta) -> Expr:
         """Like :meth:`truncate`, but a time in the second half of its period gives the start of the next one.
@@ -277,7 +277,7 @@ class TimeMethods(Namespace):
             timestamp            timestamp
             2026-03-04 10:30:00  2026-03-04 10:00:00
         """
-        return self._call("dt.round", _length(every))
+        return self._call("dt.round", _rounding_period(every))
 
     def offset_by(self, by: str | datetime.timedelta) -> Expr:
         """Adds a duration, such as ``"90m"`` or ``"-1mo"``. A day that the new month lacks becomes its last day.
@@ -293,7 +293,7 @@ class TimeMethods(Namespace):
             2026-01-15  2026-02-15
             2026-01-31  2026-02-28
         """
-        return self._call("dt.offset_by", show_period(parse_period(_fixed(by, "by"), "by")))
+        return self._call("dt.offset_by", show_period(parse_period(_require_constant(by, "by"), "by")))
 
     def month_start(self) -> Expr:
         """The first day of the month, at the same time of day.
@@ -329,7 +329,7 @@ class TimeMethods(Namespace):
             >>> rows.select(text=mr.col("ts").dt.to_string("%d %b %Y, %H:%M")).collect()
             [{'text': '02 Mar 2026, 10:15'}]
         """
-        form = "iso" if format is None else _fixed(format, "format")
+        form = "iso" if format is None else _require_constant(format, "format")
         writing_pattern(form)
         return self._call("dt.to_string", form)
 
@@ -587,7 +587,7 @@ class ParsingMethods(Namespace):
                 "exact=False is not supported: extract the time from the text first, with str.extract(pattern)"
             )
         if form is not None:
-            reading_format(_fixed(form, "format"), kind)
+            reading_format(_require_constant(form, "format"), kind)
         return self._call(operation, form or "", bool(strict))
 
 
@@ -607,16 +607,16 @@ def compared_with_timedelta(operation: str, arguments: Sequence[Any]) -> Expr:
     return call(operation, *microseconds)
 
 
-def _fixed(value: Any, name: str) -> Any:
+def _require_constant(value: Any, name: str) -> Any:
     """Returns the argument ``name`` unchanged, or raises ``UsageError`` if it is an expression."""
     if isinstance(value, Operand):
         raise UsageError(f"{name}= must be the same for all rows: pass a str, and choose among several with mr.when()")
     return value
 
 
-def _length(every: str | datetime.timedelta) -> str:
+def _rounding_period(every: str | datetime.timedelta) -> str:
     """Validates the ``every`` argument of ``truncate()`` or ``round()``, and returns it as canonical text."""
-    period = parse_period(_fixed(every, "every"), "every")
+    period = parse_period(_require_constant(every, "every"), "every")
     if max(period.months, period.length) <= 0:
         raise UsageError(f"every={every!r}: the interval must be more than 0")
     if (period.months and period.length) or (isinstance(every, str) and "w" in every and not period.are_weeks):

@@ -72,7 +72,7 @@ class AvroTable(MessageTable):
         valid_columns = {name: kind for name, kind in columns.items() if not name.startswith(scalar_prefixes)}
         numbers = dict.fromkeys([number for schema in schemas for number in schema.number_types()])
         floats = [path for path, _ in numbers if (path, "double") not in numbers]
-        return with_stored_kind(self._stated({**valid_columns, **types}, {}), "float32", floats)
+        return with_stored_kind(self._declared_table({**valid_columns, **types}, {}), "float32", floats)
 
     def _type_of(self, name: str, kinds: Sequence[str]) -> str:
         """Returns the common type of a field across schemas, or ``json``, with a note, if there is none."""

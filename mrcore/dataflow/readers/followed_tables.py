@@ -23,7 +23,7 @@ from mrcore.formats.row_form import file_format
 from mrcore.plan.nodes import FollowedTable, Table
 from mrcore.storage.job_history.stream_records import list_records
 from mrcore.streaming.planner.kept_schema import with_kept_schema
-from mrcore.streaming.runner.state_folder import read_begun
+from mrcore.streaming.runner.state_folder import read_stored_identity
 from mrcore.streaming.runner.stream_inputs import inputs_of, is_same_input
 
 TYPE_CHECKING = False
@@ -95,7 +95,9 @@ class InferredTable:
             return self._read(state)
         inferred = self._inferred
         differing = [
-            saved for saved in self._kept_by_streams() if not isinstance(inferred, Table) or self._differs(saved)
+            saved
+            for saved in self._schemas_saved_by_streams()
+            if not isinstance(inferred, Table) or self._differs(saved)
         ]
         has_columns = isinstance(inferred, Table) and any(
             column.name not in self._stated for column in inferred.columns
@@ -115,7 +117,7 @@ class InferredTable:
     def _read(self, state: bytes | None) -> Dataset[Any]:
         """Returns the dataset with the schema saved in ``state``. For None, it uses the schema chosen last."""
         if state is not None:
-            self._kept = self._kept_in(state)
+            self._kept = self._schema_saved_in(state)
         return followed(self._table(self._kept), self._stated, self._arguments)
 
     def _table(self, saved: KeptSchema | None) -> Table:
@@ -136,9 +138,9 @@ class InferredTable:
         inferred = self._table(None)
         return (table.form, table.columns, table.inner) != (inferred.form, inferred.columns, inferred.inner)
 
-    def _kept_in(self, state: bytes) -> KeptSchema | None:
+    def _schema_saved_in(self, state: bytes) -> KeptSchema | None:
         """Returns the schema that a stream's state has saved for these files, or None if it has none in this format."""
-        identity = read_begun(state)
+        identity = read_stored_identity(state)
         if identity is None:
             return None
         # Fall back to the stream's only source, whose inputs may have changed.
@@ -155,14 +157,18 @@ class InferredTable:
             if any(is_same_input(old, new) for old in saved_inputs for new in inputs)
         ]
 
-    def _kept_by_streams(self) -> Iterator[KeptSchema]:
+    def _schemas_saved_by_streams(self) -> Iterator[KeptSchema]:
         """Yields the saved schemas of the streams that have read one of these paths, oldest first."""
         records = []
         with contextlib.suppress(OSError):
             records = list_records()
         for state in [os.fsencode(record.state) for record in records]:
-            identity = read_begun(state)
-            if identity is not None and self._sources_in(identity) and (saved := self._kept_in(state)) is not None:
+            identity = read_stored_identity(state)
+            if (
+                identity is not None
+                and self._sources_in(identity)
+                and (saved := self._schema_saved_in(state)) is not None
+            ):
                 yield saved
 
     def _is_empty(self) -> bool:

@@ -38,7 +38,7 @@ def plan_of_frame(data: object) -> Node | None:
     if not (library := library_of(data)) and not hasattr(type(data), "__arrow_c_stream__"):
         return None
     call = f"from_{library or 'arrow'}"
-    return stored(call, of_frame(call, data))
+    return materialize_arrow(call, frame_to_arrow(call, data))
 
 
 def library_of(data: object) -> str:
@@ -50,12 +50,12 @@ def library_of(data: object) -> str:
     return ""
 
 
-def of_frame(call: str, data: Any) -> Any:
+def frame_to_arrow(call: str, data: Any) -> Any:
     """Converts a data frame or a list of record batches to Arrow data. Errors name the user's function ``call``."""
     arrow = import_pyarrow(f"{call}()")
     library = library_of(data)
     if library == "pandas":
-        data = of_pandas(data, nan_to_null=True, include_index=None)
+        data = pandas_to_arrow(data, nan_to_null=True, include_index=None)
     elif library == "polars":
         if hasattr(data, "collect"):  # a LazyFrame
             data = data.collect()
@@ -78,7 +78,7 @@ def of_frame(call: str, data: Any) -> Any:
     return data
 
 
-def of_pandas(frame: Any, *, nan_to_null: bool, include_index: bool | None) -> Any:
+def pandas_to_arrow(frame: Any, *, nan_to_null: bool, include_index: bool | None) -> Any:
     """Returns a pandas frame or series as an Arrow table; see :func:`mrcore.from_pandas`."""
     frame = frame.to_frame("value" if frame.name is None else frame.name) if frame.ndim == 1 else frame
     index = frame.index
@@ -97,7 +97,7 @@ def of_pandas(frame: Any, *, nan_to_null: bool, include_index: bool | None) -> A
     return import_pyarrow().table(arrays, [str(name) for name, _ in columns])
 
 
-def of_rows(call: str, data: Any) -> Any:
+def dict_rows_to_arrow(call: str, data: Any) -> Any:
     """Converts a sequence of dicts to an Arrow table. Errors name the user's function ``call``."""
     rows: list[Any] = list(data) if _is_sequence(data) else [None]
     if not all(isinstance(row, Mapping) for row in rows):
@@ -106,10 +106,10 @@ def of_rows(call: str, data: Any) -> Any:
             "name, and mr.from_items() other elements"
         )
     names = dict.fromkeys(name for row in rows for name in row)
-    return of_columns(call, {name: [row.get(name) for row in rows] for name in names})
+    return dict_columns_to_arrow(call, {name: [row.get(name) for row in rows] for name in names})
 
 
-def of_columns(call: str, columns: Mapping[Any, Any]) -> Any:
+def dict_columns_to_arrow(call: str, columns: Mapping[Any, Any]) -> Any:
     """Converts a dict of lists, arrays and scalars to an Arrow table. Errors name the user's function ``call``."""
     arrow = import_pyarrow(f"{call}()")
     arrays = {
@@ -155,7 +155,7 @@ def _array_of(call: str, name: object, values: Any, *, from_pandas: bool) -> Any
         raise UsageError(f"{call}(): {problem}: convert them first, for example to str") from None
 
 
-def stored(call: str, data: Any) -> Node:
+def materialize_arrow(call: str, data: Any) -> Node:
     """Copies Arrow data to a temporary file, and returns the plan node that scans it."""
     arrow = import_pyarrow()
     try:
@@ -173,7 +173,7 @@ def stored(call: str, data: Any) -> Node:
     schema = arrow.schema([(field.name, without_views(field.type)) for field in reader.schema])
     rows = 0
     with held_file(FRAME_NAME, "table") as (paths, file), arrow.ipc.new_file(file, schema) as writer:
-        for batches in _gathered(_batches_of(call, reader, schema)):
+        for batches in _coalesce_batches(_batches_of(call, reader, schema)):
             writer.write_batch(batch := arrow.concat_batches(batches) if batches[1:] else batches[0])
             rows += batch.num_rows
     paths.is_frame = True
@@ -210,7 +210,7 @@ def _plain(array: Any, kind: Any) -> Any:
     return array.cast(kind)
 
 
-def _gathered(batches: Iterable[Any]) -> Iterator[Sequence[Any]]:
+def _coalesce_batches(batches: Iterable[Any]) -> Iterator[Sequence[Any]]:
     """Yields lists of consecutive batches that together stay within ``BATCH_ROWS`` and ``BATCH_BYTES``."""
     pending = list[Any]()
     rows = 0

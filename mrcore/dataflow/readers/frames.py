@@ -12,12 +12,12 @@ from mrcore.dataflow.arguments import explains_calls
 from mrcore.dataflow.dataset import Dataset
 from mrcore.dataflow.readers.frame_tables import (
     library_of,
-    of_columns,
-    of_frame,
-    of_pandas,
-    of_rows,
+    dict_columns_to_arrow,
+    frame_to_arrow,
+    pandas_to_arrow,
+    dict_rows_to_arrow,
     plan_of_frame,
-    stored,
+    materialize_arrow,
 )
 from mrcore.errors import UsageError
 
@@ -93,7 +93,9 @@ def from_pandas(data: Any, *, nan_to_null: bool = True, include_index: bool | No
     """
     if library_of(data) != "pandas":
         return _dataset_of("from_pandas", data)
-    return Dataset(stored("from_pandas", of_pandas(data, nan_to_null=nan_to_null, include_index=include_index)))
+    return Dataset(
+        materialize_arrow("from_pandas", pandas_to_arrow(data, nan_to_null=nan_to_null, include_index=include_index))
+    )
 
 
 @explains_calls(**_REMEDIES)
@@ -114,7 +116,7 @@ def from_dict(data: Mapping[str, Any]) -> Dataset[dict[str, Any]]:
             f"from_dict() needs a dict that maps column names to values, such as {{'a': [1, 2]}}, got "
             f"{type(data).__name__}"
         )
-    return Dataset(stored("from_dict", of_columns("from_dict", data)))
+    return Dataset(materialize_arrow("from_dict", dict_columns_to_arrow("from_dict", data)))
 
 
 @explains_calls(**_REMEDIES)
@@ -130,7 +132,7 @@ def from_dicts(data: Iterable[Mapping[str, Any]]) -> Dataset[dict[str, Any]]:
         >>> mr.from_dicts([{"name": "ann", "age": 31}, {"name": "bob"}]).collect()
         [{'name': 'ann', 'age': 31}, {'name': 'bob', 'age': None}]
     """
-    return Dataset(stored("from_dicts", of_rows("from_dicts", data)))
+    return Dataset(materialize_arrow("from_dicts", dict_rows_to_arrow("from_dicts", data)))
 
 
 @explains_calls(**_REMEDIES)
@@ -142,12 +144,12 @@ def DataFrame(data: Any = None) -> Dataset[dict[str, Any]]:  # noqa: N802 - the 
         [{'x': 1}, {'x': 2}]
     """
     if data is None or isinstance(data, Mapping):
-        return Dataset(stored("from_dict", of_columns("DataFrame", data or {})))
+        return Dataset(materialize_arrow("from_dict", dict_columns_to_arrow("DataFrame", data or {})))
     if isinstance(data, Dataset):
         return data
-    return Dataset(plan_of_frame(data) or stored("from_dicts", of_rows("DataFrame", data)))
+    return Dataset(plan_of_frame(data) or materialize_arrow("from_dicts", dict_rows_to_arrow("DataFrame", data)))
 
 
 def _dataset_of(call: str, data: Any) -> Dataset[dict[str, Any]]:
     """Converts a data frame or Arrow data to a dataset. A dataset is returned unchanged."""
-    return data if isinstance(data, Dataset) else Dataset(stored(call, of_frame(call, data)))
+    return data if isinstance(data, Dataset) else Dataset(materialize_arrow(call, frame_to_arrow(call, data)))

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Node
     from mrcore.windowing.times import Timedelta
 
-_ENDINGS = {"jsonl": "jsonl", "csv": "csv", "text": "txt"}
+_FILE_EXTENSIONS = {"jsonl": "jsonl", "csv": "csv", "text": "txt"}
 
 
 def listen(
@@ -82,7 +82,7 @@ def listen(
         raise UsageError(
             "listen() needs exactly one directory for incoming data: spool=DIR, or keep=DIR to retain everything"
         )
-    if format not in _ENDINGS:
+    if format not in _FILE_EXTENSIONS:
         raise UsageError(f"format={format!r}: write 'jsonl', 'csv' or 'text'")
     scheme, _, endpoint = str(address).partition(":")
     if address != "-" and (scheme not in ("tcp", "unix") or not endpoint):
@@ -93,7 +93,7 @@ def listen(
     listener = Listener(
         address,
         path,
-        _ENDINGS[format],
+        _FILE_EXTENSIONS[format],
         keeps=keep is not None,
         anyone=anyone,
         line_bytes=line_bytes,

@@ -83,7 +83,7 @@ class MessageTable:
         value_types = {name: kind for name, kind in types.items() if name not in added}
         if self._format.name == "text":
             schema = {"value": value_types.pop("value", "string")}
-        table = self._inferred(value_types) if schema is None else self._stated(schema, value_types)
+        table = self._inferred(value_types) if schema is None else self._declared_table(schema, value_types)
         names = [column.name for column in table.columns]
         if conflict := next((name for name in names if name in added and name not in rules.key_columns), None):
             problem = f"the messages have a column {conflict!r}, which"
@@ -109,13 +109,13 @@ class MessageTable:
         form: Any = table.form
         formats = {name: time_format for name, time_format in form.formats if name not in added}
         for name, kind in added.items():
-            (column,) = self._stated({"added": kind}, {}).columns
+            (column,) = self._declared_table({"added": kind}, {}).columns
             columns[name] = replace(column, name=name, path=(name,) if column.path else ())
             if time_format := split_type(kind)[1]:
                 formats[name] = time_format
         return replace(table, columns=tuple(columns.values()), form=replace(form, formats=tuple(formats.items())))
 
-    def _stated(self, schema: Any, types: Mapping[str, str]) -> Table:
+    def _declared_table(self, schema: Any, types: Mapping[str, str]) -> Table:
         """Returns a table with the columns of a declared schema, without reading any messages."""
         if self._format.name not in ("csv", "text"):
             return json_table(Paths(), types, True, schema, may_grow=True)

@@ -6,7 +6,7 @@ import datetime
 import os
 from typing import Any
 
-from mrcore.dataflow.arguments import explains_calls, function_of, whole_number
+from mrcore.dataflow.arguments import explains_calls, require_function, whole_number
 from mrcore.errors import UsageError, did_you_mean
 
 TYPE_CHECKING = False
@@ -249,7 +249,7 @@ def read_source(
     _check_rules(source, rules)
     if isinstance(source, KafkaSource):
         source.fetched = rules.fetched
-    message_format = MessageFormat(format_name, None if decode is None else function_of("decode", decode), rules)
+    message_format = MessageFormat(format_name, None if decode is None else require_function("decode", decode), rules)
     table_class = MessageTable
     if reader_schema is not None and format_name != "avro":
         raise UsageError("reader_schema= is only for Avro: add format='avro', or remove it")

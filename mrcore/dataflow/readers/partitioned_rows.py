@@ -14,7 +14,7 @@ from mrcore.dataflow.arguments import explains_calls
 from mrcore.dataflow.dataset import Dataset
 from mrcore.dataflow.expr.expressions import Expr
 from mrcore.dataflow.expr.placeholders import placeholders_in
-from mrcore.formats.discovery.paths import like, options_of
+from mrcore.formats.discovery.paths import with_options_of, options_of
 from mrcore.plan.partition_filter import conditions_on, filtered_table, partition_table
 from mrcore.plan.reader_flags import naming_arguments
 
@@ -55,7 +55,7 @@ class _Source(NamedTuple):
 
     def plan(self) -> Node:
         """Infers the schema from the partitions that pass the filters, and returns the filtered plan."""
-        paths = like(self.paths, self.paths)
+        paths = with_options_of(self.paths, self.paths)
         paths.listing = self.listing if time.monotonic() - self.listed_at < LISTING_S else []
         with naming_arguments():
             table = filtered_table(paths, self.infer, self.partitions, self.conditions)

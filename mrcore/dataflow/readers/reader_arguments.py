@@ -35,8 +35,8 @@ _RENAMED = {
     "separator": "delimiter", "has_header": "header", "quote_char": "quote", "comment_prefix": "comment",
     "skip_rows": "skip_lines", "null_values": "nulls", "schema_overrides": "types", "dtypes": "types",
 }  # fmt: skip
-_AFTERWARDS = ("columns", "n_rows", "row_index_name", "row_index_offset")
-_OF_CSV = ("new_columns", "try_parse_dates", "infer_schema", "decimal_comma")
+_POST_READ_OPTIONS = ("columns", "n_rows", "row_index_name", "row_index_offset")
+_POLARS_CSV_OPTIONS = ("new_columns", "try_parse_dates", "infer_schema", "decimal_comma")
 _HINTS = ("low_memory", "rechunk", "cache", "parallel", "use_statistics", "memory_map", "batch_size", "n_threads")
 """Arguments that only tune the performance of Polars. They are ignored."""
 
@@ -122,8 +122,10 @@ def read_translated(reader: Callable[..., Dataset[Any]], arguments: Sequence[Any
             del options[key]
     is_csv = name == "read_csv"
     is_text = name == "read_text"
-    post_read_options = {key: options.pop(key) for key in (("n_rows",) if is_text else _AFTERWARDS) if key in options}
-    csv_options = {key: options.pop(key) for key in _OF_CSV if is_csv and key in options}
+    post_read_options = {
+        key: options.pop(key) for key in (("n_rows",) if is_text else _POST_READ_OPTIONS) if key in options
+    }
+    csv_options = {key: options.pop(key) for key in _POLARS_CSV_OPTIONS if is_csv and key in options}
     if "types" in supported and options.get("infer_schema_length") == 0:
         csv_options["infer_schema"] = False
     if "errors" in supported and options.get("encoding") == "utf8-lossy":
@@ -138,7 +140,7 @@ def read_translated(reader: Callable[..., Dataset[Any]], arguments: Sequence[Any
             options[new] = _value_of(old, options.pop(old))
     read = explains_calls(**{**_REMEDIES, **_BY_READER[name]})(reader)
     rows = _read_csv(read, arguments, options, **csv_options) if is_csv else read(*arguments, **options)
-    return _applied(name, rows, **post_read_options)
+    return _apply_post_read_options(name, rows, **post_read_options)
 
 
 def types_translated(types: Any) -> dict[str, str]:
@@ -231,7 +233,7 @@ def _dates_in(table: Any, columns: Sequence[Any]) -> list[str]:
     return [time_types.get(column.name, "") for column in columns]
 
 
-def _applied(
+def _apply_post_read_options(
     name: str,
     rows: Dataset[Any],
     *,

@@ -10,7 +10,7 @@ from mrcore.dataflow.dataset import Dataset
 from mrcore.engine.functions.decoded import FileContent, Record
 from mrcore.errors import UsageError
 from mrcore.formats.codecs.compressed import is_raw
-from mrcore.formats.text.encodings import decoding_of, is_signed
+from mrcore.formats.text.encodings import decoding_of, is_utf8_sig
 from mrcore.plan import nodes
 
 TYPE_CHECKING = False
@@ -32,7 +32,7 @@ def delimited_records(
         encoding = "utf-8"
     if isinstance(delimiter, str):
         try:
-            delimiter = delimiter.encode("utf-8" if encoding is None or is_signed(encoding) else encoding)
+            delimiter = delimiter.encode("utf-8" if encoding is None or is_utf8_sig(encoding) else encoding)
         except UnicodeEncodeError as error:
             raise UsageError(
                 f"delimiter={delimiter!r} cannot be encoded in {error.encoding}: pass it as bytes"

@@ -151,18 +151,18 @@ def read_text(
     decoding = ""
     user_encoding = encoding
     if encoding is not None or errors != "strict":
-        from mrcore.formats.text.encodings import check_encoding, decoding_of, is_signed
+        from mrcore.formats.text.encodings import check_encoding, decoding_of, is_utf8_sig
 
         encoding = "utf-8" if encoding is None else encoding
         check_encoding(encoding)
-        if (decoding := decoding_of(encoding, errors)) and not is_signed(encoding):
+        if (decoding := decoding_of(encoding, errors)) and not is_utf8_sig(encoding):
             encoding = "utf-8"  # tasks transcode the text to UTF-8 before they extract its keys
     from mrcore.formats.codecs.compressed import is_raw
     from mrcore.plan.nodes import Scan
 
     if follow:
         from mrcore.plan.nodes import FollowedScan as Scan
-    input_paths = _held(paths, "text", follow=follow) or text_paths(paths_of(paths), all_files=all_files)
+    input_paths = _copy_open_file(paths, "text", follow=follow) or text_paths(paths_of(paths), all_files=all_files)
     if delimiter not in ("\n", b"\n"):
         from mrcore.dataflow.readers.records import delimited_records
 
@@ -306,7 +306,7 @@ def read_csv(
     declared_types = _types(types)
     raw = is_raw(compression)
     infer = functools.partial(
-        csv_table, options=options, types=declared_types, raw=raw, schema=_given(schema), may_grow=follow
+        csv_table, options=options, types=declared_types, raw=raw, schema=_schema_argument(schema), may_grow=follow
     )
     format_options = {name: value for name, value in options._asdict().items() if value != getattr(CsvOptions(), name)}
     return _table(input_paths, infer, "csv", declared_types, format_options, is_stated=schema is not None, raw=raw)
@@ -386,7 +386,7 @@ def read_jsonl(
         json_table,
         types=declared_types,
         raw=raw,
-        schema=_given(schema),
+        schema=_schema_argument(schema),
         may_grow=follow,
         duplicates=duplicates,
         nulls=nulls,
@@ -567,12 +567,12 @@ def _is_list(value: object) -> bool:
 
 def _table_paths(paths: Any, *, all_files: bool, hive_partitioning: bool | None, follow: bool) -> Paths:
     """Converts the first argument of a table reader, which is paths or an open file, to :class:`Paths`."""
-    return _held(paths, "table", follow=follow) or table_paths(
+    return _copy_open_file(paths, "table", follow=follow) or table_paths(
         paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow
     )
 
 
-def _held(source: Any, reader: Reader, *, follow: bool) -> Paths | None:
+def _copy_open_file(source: Any, reader: Reader, *, follow: bool) -> Paths | None:
     """Copies an open file to a temporary file and returns its path. Returns None if ``source`` is ordinary paths."""
     # Already copied by a reader that called this one.
     if isinstance(source, Paths) and (hasattr(source, "folder") or source.copies):
@@ -596,7 +596,7 @@ def _columnar(paths: Paths, name: str, schema: Schema | None, **options: Any) ->
     # A stream's state saves these arguments. Earlier releases saved none, so the defaults must be saved as none.
     format_options = {} if form == columnar_form(name) else options
     infer = functools.partial(
-        columnar_table, form=form, find=find_columns, schema=_given(schema), may_grow=paths.is_followed
+        columnar_table, form=form, find=find_columns, schema=_schema_argument(schema), may_grow=paths.is_followed
     )
     return _table(paths, infer, name, {}, format_options, is_stated=schema is not None)
 
@@ -649,7 +649,7 @@ def _bounded_table(paths: Paths, infer: Callable[[Paths], Table], types: Mapping
     return _dataset(infer(paths))
 
 
-def _given(schema: Schema | None) -> Any:
+def _schema_argument(schema: Schema | None) -> Any:
     """Normalizes a ``schema`` argument: a mapping gets mrcore's type names, and a path, text or None is unchanged."""
     return schema if isinstance(schema, str | bytes | os.PathLike | None) else _types(schema)
 

@@ -23,17 +23,17 @@ from mrcore.plan.rewrite.line_tables import read_line_tables
 from mrcore.streaming.planner.begun_columns import (
     changed_column,
     guessed_columns,
-    with_begun_columns,
-    with_begun_dialect,
+    with_original_columns,
+    with_original_dialect,
 )
 from mrcore.streaming.planner.begun_expressions import (
     extracting_in_python,
-    with_begun_comparisons,
-    with_begun_expressions,
-    with_begun_periods,
+    with_legacy_comparisons,
+    with_legacy_expressions,
+    with_legacy_periods,
     with_unrounded_literals,
 )
-from mrcore.streaming.planner.begun_folding import with_begun_folding
+from mrcore.streaming.planner.begun_folding import with_original_folding
 from mrcore.streaming.planner.stream_code import plan_stream
 from mrcore.streaming.planner.up_to_cut import with_close_delay
 from mrcore.streaming.program import Functions, PythonAggregate
@@ -58,7 +58,9 @@ _TYPED_FIELDS_SINCE = 8
 _AGGREGATES_ROWS_SINCE = 8
 
 
-def as_begun(sinks: Sequence[Sink], state: bytes, identity: Identity, *, is_upgrade: bool = False) -> Sequence[Sink]:
+def adapt_sinks_to_state(
+    sinks: Sequence[Sink], state: bytes, identity: Identity, *, is_upgrade: bool = False
+) -> Sequence[Sink]:
     """Returns the sinks of a resumed stream, rewritten to use the columns and semantics recorded in its state.
 
     An upgrade may read additional columns, and a column whose type the user declares gets that type.
@@ -66,7 +68,7 @@ def as_begun(sinks: Sequence[Sink], state: bytes, identity: Identity, *, is_upgr
     # This must come first, because rebuilding a node drops the old plan attached to it.
     if (identity.began or identity.version) < _AGGREGATES_ROWS_SINCE:
         sinks = [_aggregating_keys(sink, state) for sink in sinks]
-    sinks = [sink._replace(end=with_begun_folding(sink.end, identity)) for sink in sinks]
+    sinks = [sink._replace(end=with_original_folding(sink.end, identity)) for sink in sinks]
     if len(sinks) == len(identity.program.ends):
         sinks = [_with_begun_form(sink, output) for sink, output in zip(sinks, identity.program.ends, strict=True)]
     if identity.close_delay != CLOSE_DELAY:
@@ -76,7 +78,7 @@ def as_begun(sinks: Sequence[Sink], state: bytes, identity: Identity, *, is_upgr
             sink._replace(end=replace(sink.end, input=rebuild(sink.end.input, _without_zero_grace))) for sink in sinks
         ]
     if identity.keeps_old_defaults and not is_upgrade:
-        sinks = [sink._replace(end=replace(sink.end, input=with_begun_periods(sink.end.input))) for sink in sinks]
+        sinks = [sink._replace(end=replace(sink.end, input=with_legacy_periods(sink.end.input))) for sink in sinks]
     sinks = _with_begun_columns(sinks, state, identity, is_upgrade=is_upgrade)
     sinks = _with_begun_comparisons(sinks, state, identity)
     return _with_begun_expressions(sinks, state, identity, is_upgrade=is_upgrade)
@@ -206,7 +208,7 @@ def _with_begun_columns(sinks: Sequence[Sink], state: bytes, identity: Identity,
         else []
     )
     if is_upgrade:
-        sinks = [sink._replace(end=with_begun_dialect(sink.end, rows.form)) for sink in sinks]
+        sinks = [sink._replace(end=with_original_dialect(sink.end, rows.form)) for sink in sinks]
         columns = guessed_columns(sinks[0].end, columns)
     changed = changed_column(sinks[0].end, columns) or next(iter(added), None)
     if changed is None:
@@ -214,7 +216,9 @@ def _with_begun_columns(sinks: Sequence[Sink], state: bytes, identity: Identity,
     # This fails for a different program, which the state check rejects later.
     with contextlib.suppress(UsageError, KeyError):
         parses = (identity.began or identity.version) >= _PARSES_SINCE
-        rewritten = [sink._replace(end=with_begun_columns(sink.end, columns, added, parses=parses)) for sink in sinks]
+        rewritten = [
+            sink._replace(end=with_original_columns(sink.end, columns, added, parses=parses)) for sink in sinks
+        ]
         plan_stream([sink.end for sink in rewritten])
         note(
             f"{shown(state)}: the stream keeps its original columns, although a new stream would read {changed!r} "
@@ -236,7 +240,7 @@ def _with_begun_comparisons(sinks: Sequence[Sink], state: bytes, identity: Ident
             "started it: to round the literals to float32 first, use a new state"
         )
         sinks = unrounded
-    rewritten = [sink._replace(end=with_begun_comparisons(sink.end, identity.steps)) for sink in sinks]
+    rewritten = [sink._replace(end=with_legacy_comparisons(sink.end, identity.steps)) for sink in sinks]
     if all(new.end.input == old.end.input for new, old in zip(rewritten, sinks, strict=True)):
         return sinks
     note(
@@ -254,7 +258,7 @@ def _with_begun_expressions(
         return sinks
     steps = None if is_upgrade else identity.steps
     try:
-        rewritten = [sink._replace(end=with_begun_expressions(sink.end, steps)) for sink in sinks]
+        rewritten = [sink._replace(end=with_legacy_expressions(sink.end, steps)) for sink in sinks]
     except UsageError:  # the program has changed, so it needs an upgrade or has had one
         return sinks
     if all(new.end.input == old.end.input for new, old in zip(rewritten, sinks, strict=True)):

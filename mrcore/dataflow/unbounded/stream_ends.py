@@ -8,7 +8,7 @@ from typing import Any
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.connectors.sinks import StreamSink
-from mrcore.dataflow.arguments import Path, function_of, path_of
+from mrcore.dataflow.arguments import Path, require_function, path_of
 from mrcore.dataflow.external_sinks import sink_for, staged_write
 from mrcore.dataflow.sink import Sink, in_memory
 from mrcore.engine.column_names import BOUNDS
@@ -170,7 +170,7 @@ class ForEachEpoch(NamedTuple):
         from mrcore.streaming.sinks.external_end import ExternalEnd
         from mrcore.streaming.sinks.function_end import EpochFunction
 
-        function = function_of("ForEachEpoch", self.function)
+        function = require_function("ForEachEpoch", self.function)
         if any(is_lazy(function) for is_lazy in (iscoroutinefunction, isgeneratorfunction, isasyncgenfunction)):
             raise UsageError("ForEachEpoch() cannot run a generator or an async function: use a plain function")
         end = staged_write(plan, "csv")

@@ -16,8 +16,8 @@ from mrcore.plan.properties import columns_of, element_type
 from mrcore.runtime.sinks.places import sink_at
 from mrcore.storage.outputs.key_file import records_of_part
 from mrcore.streaming.planner import view_forms
-from mrcore.streaming.planner.begun_folding import with_begun_folding
-from mrcore.streaming.runner.state_folder import read_begun
+from mrcore.streaming.planner.begun_folding import with_original_folding
+from mrcore.streaming.runner.state_folder import read_stored_identity
 from mrcore.streaming.view.view_records import records_of_pairs, records_of_rows
 from mrcore.views.documents import CutNote
 from mrcore.views.kinds import merge
@@ -47,7 +47,7 @@ def write_view(
     plan: Node, folder: bytes, name: str | None, key: str | Sequence[str], executor: Executor | None, *, overwrite: bool
 ) -> ViewResult:
     """Implements :meth:`mrcore.Dataset.write_view`: runs the job, and publishes a new version in ``folder``."""
-    _check(plan, folder, name)
+    _check_view_arguments(plan, folder, name)
     plan = view_forms.without_changes(plan)
     options = options_of(executor)
     cuts = [Cut.decode(encoded) for encoded in view_forms.cuts_of(plan)]
@@ -59,12 +59,12 @@ def write_view(
     stream = _stream_of(cuts[0], name, folder) if cuts and cuts[0].stream else None
     watermark = TIME_MAX
     if stream is None:
-        batch = _batch_alone(plan, key, options)
+        batch = _plan_standalone_batch(plan, key, options)
         name = name or getattr(read_current(folder), "name", "") or shown(os.path.basename(folder))
     elif key:
         raise UsageError("write_view() after upto() takes its key from the stream's view: remove key=")
     else:
-        batch = _batch_beside(plan, stream.notes, options)
+        batch = _plan_mergeable_batch(plan, stream.notes, options)
         name = stream.notes.name
         watermark = view_forms.closed_until(plan, cuts[0].watermark)
     with NewVersion(folder, name, stream, overwrite=overwrite) as version:
@@ -76,7 +76,7 @@ def write_view(
     return ViewResult(os.fsdecode(folder), name, current.number, key_count, cut, dict(result.counters))
 
 
-def _check(plan: Node, folder: bytes, name: str | None) -> None:
+def _check_view_arguments(plan: Node, folder: bytes, name: str | None) -> None:
     """Checks that the plan is bounded and has keys, the name is valid, and the view is not inside the input."""
     if not plan.is_bounded:
         raise UsageError(
@@ -113,7 +113,7 @@ def _stream_of(cut: Cut, name: str | None, folder: bytes) -> Joined:
     return Joined(*candidates[0], CutNote(cut.epoch, files))
 
 
-def _batch_alone(plan: Node, key: str | Sequence[str], options: Options) -> Batch:
+def _plan_standalone_batch(plan: Node, key: str | Sequence[str], options: Options) -> Batch:
     """Plans the batch job of a view that has no stream."""
     columns = checked_key("write_view()", plan, key)
     if columns_of(plan) is not None and not columns and not view_forms.has_groups(plan):
@@ -122,24 +122,24 @@ def _batch_alone(plan: Node, key: str | Sequence[str], options: Options) -> Batc
     return added or view_forms.newest_batch(plan, columns, options)
 
 
-def _batch_beside(plan: Node, notes: StreamNotes, options: Options) -> Batch:
+def _plan_mergeable_batch(plan: Node, notes: StreamNotes, options: Options) -> Batch:
     """Plans the batch job of a view that has a stream. Raises if their results cannot be merged exactly."""
     problem = f"the batch job's result cannot be merged exactly with the stream of {notes.name!r}"
     if notes.refusal:
         raise UsageError(f"{problem}: {notes.refusal}")
-    if (identity := read_begun(os.fsencode(notes.state))) is not None:
-        plan = with_begun_folding(plan, identity)
-    if not notes.form.is_added and view_forms.steps_of(plan) != notes.steps:
+    if (identity := read_stored_identity(os.fsencode(notes.state))) is not None:
+        plan = with_original_folding(plan, identity)
+    if not notes.form.is_added and view_forms.steps_digest(plan) != notes.steps:
         raise UsageError(f"{problem}: its transformations differ from the stream's: {_SAME_STEPS}")
     batch = view_forms.added_batch(plan, options, natively=False) if notes.form.is_added else None
     batch = batch or view_forms.newest_batch(plan, checked_key("write_view()", plan, ()), options)
     if batch.form != notes.form:
-        difference = f"the batch job has {_shown(batch.form)}, but the stream has {_shown(notes.form)}"
+        difference = f"the batch job has {_describe_form(batch.form)}, but the stream has {_describe_form(notes.form)}"
         raise UsageError(f"{problem}: {difference}: use the same aggregates in both, on columns of the same types")
     return batch
 
 
-def _shown(form: Form) -> str:
+def _describe_form(form: Form) -> str:
     """Describes the columns and aggregate states of a view, for an error message."""
     if form.kind == "counts":
         return "counts of words" + (f" that occur at least {form.least} times" if form.least > 1 else "")

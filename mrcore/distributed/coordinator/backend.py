@@ -10,7 +10,12 @@ import os
 import shutil
 from typing import Protocol
 
-from mrcore.distributed.coordinator.state_folder import FILE, StateFolder, own_folder, own_secret
+from mrcore.distributed.coordinator.state_folder import (
+    FILE,
+    StateFolder,
+    ensure_state_subdirectory,
+    load_or_create_secret,
+)
 from mrcore.executors.coordinator.file_log import FileLog
 from mrcore.net.certificates import own_certificate
 from mrcore.net.listener import Listener, coordinator_greeting
@@ -26,7 +31,7 @@ if TYPE_CHECKING:
     from mrcore.executors.coordinator.replicated_log import ReplicatedLog
     from mrcore.net.addresses import Address
     from mrcore.net.event_loop import EventLoop
-    from mrcore.net.greeting import Known
+    from mrcore.net.greeting import AuthenticatedConnection
     from mrcore.net.tokens import TokenSource
     from mrcore.wire.view_messages import SeenLog
 
@@ -38,13 +43,13 @@ class CoordinatorBackend(Protocol):
         blobs: the blobs that drivers have uploaded for their tasks.
         secret: the secret from which job keys are derived. All coordinators of a cluster share it.
         addresses: the addresses that peers connect to.
-        safe: a human-readable condition under which completed work is not lost.
+        durability: a human-readable condition under which completed work is not lost.
     """
 
     blobs: BlobStore
     secret: bytes
     addresses: tuple[str, ...]
-    safe: str
+    durability: str
 
     def open_log(self) -> ReplicatedLog:
         """Returns the coordinator's log.
@@ -54,7 +59,7 @@ class CoordinatorBackend(Protocol):
         """
         ...
 
-    def listen(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
+    def listen(self, loop: EventLoop, admit: Callable[[AuthenticatedConnection], None]) -> None:
         """Starts listening, and calls ``admit`` on the thread of ``loop`` with each authenticated connection.
 
         Raises:
@@ -62,11 +67,11 @@ class CoordinatorBackend(Protocol):
         """
         ...
 
-    def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
         """Replicates a step's local blobs, and calls back once any successor is certain to find them."""
         ...
 
-    def confirm(self, told: Callable[[SeenLog | None], None]) -> None:
+    def confirm_leadership(self, told: Callable[[SeenLog | None], None]) -> None:
         """Calls back once it is certain that no newer coordinator had taken over before this call.
 
         The callback receives the status of the replicated log, or None for a standalone coordinator.
@@ -91,7 +96,7 @@ class LoopListener(Listener):
         addresses: Sequence[Address],
         tokens: TokenSource,
         loop: EventLoop,
-        admit: Callable[[Known], None],
+        admit: Callable[[AuthenticatedConnection], None],
         note: Callable[[str], None],
     ) -> None:
         greeting = coordinator_greeting("coordinator", tokens)
@@ -122,29 +127,29 @@ class FileBackend:
         UsageError: another coordinator is using the directory, or it contains another kind of log.
     """
 
-    safe = "while the disk of the coordinator lasts"
+    durability = "while the disk of the coordinator lasts"
 
     def __init__(
         self, folder: bytes, addresses: Sequence[Address], tokens: TokenSource, note: Callable[[str], None]
     ) -> None:
         self._folder = folder
-        self._wanted = addresses
+        self._listen_addresses = addresses
         self._tokens = tokens
         self._note = note
         self._state = StateFolder(folder, FILE, note)
         self.blobs = self._state.blobs
-        self.secret = own_secret(folder)
+        self.secret = load_or_create_secret(folder)
         self._listener: LoopListener | None = None
         self.addresses: tuple[str, ...] = ()
 
     def open_log(self) -> FileLog:
         """Returns the journal."""
-        disk = RealDisk(own_folder(self._folder, FILE))
+        disk = RealDisk(ensure_state_subdirectory(self._folder, FILE))
         log = FileLog(disk, int.from_bytes(os.urandom(8)))
-        self._take_marks(log)
+        self._migrate_detached_jobs(log)
         return log
 
-    def _take_marks(self, log: FileLog) -> None:
+    def _migrate_detached_jobs(self, log: FileLog) -> None:
         """Moves the list of detached jobs, which mrcore 0.7 kept in a directory, into the journal."""
         directory = os.path.join(self._folder, b"detached")
         if not os.path.isdir(directory):
@@ -155,16 +160,16 @@ class FileBackend:
             log.ledger.apply(record)
         shutil.rmtree(directory)
 
-    def listen(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
+    def listen(self, loop: EventLoop, admit: Callable[[AuthenticatedConnection], None]) -> None:
         """Starts listening, and calls ``admit`` with each authenticated connection."""
-        self._listener = LoopListener(self._folder, self._wanted, self._tokens, loop, admit, self._note)
+        self._listener = LoopListener(self._folder, self._listen_addresses, self._tokens, loop, admit, self._note)
         self.addresses = self._listener.addresses
 
-    def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
         """Calls back immediately, because a successor reads the blobs from the same disk."""
         told()
 
-    def confirm(self, told: Callable[[SeenLog | None], None]) -> None:
+    def confirm_leadership(self, told: Callable[[SeenLog | None], None]) -> None:
         """Calls back immediately, because the directory lock excludes any other coordinator."""
         told(None)
 

@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from mrcore.storage.inputs.blobs import BlobStore
 
 
-Copying = OfferBlobs | HaveBlobs | AskPiece | BlobPiece
-AGAIN_S = 5.0
+BlobCopyMessage = OfferBlobs | HaveBlobs | AskPiece | BlobPiece
+OFFER_RETRY_S = 5.0
 OFFERED_MAX = 100
 """The maximum number of offered steps whose blobs stay pinned while the step is not in the log yet."""
 
@@ -50,7 +50,11 @@ class BlobCopies:
     """
 
     def __init__(
-        self, store: BlobStore, others: Sequence[str], send: Callable[[str, Copying], None], note: Callable[[str], None]
+        self,
+        store: BlobStore,
+        others: Sequence[str],
+        send: Callable[[str, BlobCopyMessage], None],
+        note: Callable[[str], None],
     ) -> None:
         self._store = store
         self._others = others
@@ -58,7 +62,7 @@ class BlobCopies:
         self._note = note
         self._pullers: dict[str, BlobPuller] = {}
         self._offers: dict[str, _Offer] = {}
-        self._said = time.monotonic()
+        self._last_resend = time.monotonic()
         self._offered: dict[str, None] = {}  # steps whose blobs a peer has offered, oldest first
 
     def _puller(self, name: str) -> BlobPuller:
@@ -66,25 +70,25 @@ class BlobCopies:
             self._pullers[name] = BlobPuller(self._store, functools.partial(self._send, name))
         return self._pullers[name]
 
-    def leave(self, name: str) -> None:
+    def remove_peer(self, name: str) -> None:
         """Forgets a peer that has left, and cancels the downloads from it."""
         if (puller := self._pullers.pop(name, None)) is not None:
             puller.close()
 
-    def take(self, name: str, message: Copying) -> None:
+    def handle_message(self, name: str, message: BlobCopyMessage) -> None:
         """Handles a message from the named coordinator."""
         match message:
             case OfferBlobs():
-                self._take_offer(name, message)
+                self._handle_offer(name, message)
             case HaveBlobs(step=step) if step in self._offers:
                 self._offers[step].have[name] = None
-                self._count(step)
+                self._complete_if_quorum(step)
             case AskPiece():
                 self._send(name, piece_of(self._store, message))
             case BlobPiece():
-                self._puller(name).take(message)
+                self._puller(name).receive_piece(message)
 
-    def met(self, name: str) -> None:
+    def on_peer_connected(self, name: str) -> None:
         """Resends pending requests and offers on a new connection to a peer, because they may have been lost."""
         self._puller(name).restart()
         for offer in self._offers.values():
@@ -92,15 +96,15 @@ class BlobCopies:
 
     # ---- the leader -----------------------------------------------------------------------------------
 
-    def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
         """Offers a step's local blobs to all peers, and calls back once a quorum has them."""
         message = OfferBlobs(step, tuple([OfferedBlob(blob.name, blob.size) for blob in blobs]))
         self._offers[step] = _Offer(message, {}, told)
-        self._count(step)
+        self._complete_if_quorum(step)
         for name in self._others:
             self._send(name, message)
 
-    def _count(self, step: str) -> None:
+    def _complete_if_quorum(self, step: str) -> None:
         """Completes the step's offer if a majority, counting this coordinator, has its blobs."""
         if 1 + len(self._offers[step].have) > (1 + len(self._others)) // 2:
             self._offers.pop(step).told()
@@ -120,18 +124,18 @@ class BlobCopies:
 
         for name, size in missing.items():
             for peer in self._others:
-                self._puller(peer).want(name, size, lambda error, name=name: arrived(name, error))  # type: ignore[misc]
+                self._puller(peer).request_blob(name, size, lambda error, name=name: arrived(name, error))  # type: ignore[misc]
         return None
 
-    def forget(self) -> None:
+    def abandon_offers(self) -> None:
         """Drops the pending offers, because another coordinator has become the leader."""
         self._offers.clear()
 
-    def repeat(self) -> None:
+    def resend_offers(self) -> None:
         """Periodically resends offers to peers that have not acknowledged them, for example because of a full disk."""
         now = time.monotonic()
-        if now - self._said >= AGAIN_S:
-            self._said = now
+        if now - self._last_resend >= OFFER_RETRY_S:
+            self._last_resend = now
             for offer in self._offers.values():
                 for name in self._others:
                     if name not in offer.have:
@@ -139,7 +143,7 @@ class BlobCopies:
 
     # ---- followers -------------------------------------------------------------------------------------
 
-    def _take_offer(self, leader: str, message: OfferBlobs) -> None:
+    def _handle_offer(self, leader: str, message: OfferBlobs) -> None:
         """Downloads the offered blobs of a step from the leader, and then acknowledges them."""
         self._offered[message.step] = None
         self._store.pin(f"offer of {message.step}", [blob.name for blob in message.blobs])
@@ -158,9 +162,9 @@ class BlobCopies:
                 self._send(leader, HaveBlobs(message.step))
 
         for blob in message.blobs:
-            self._puller(leader).want(blob.name, blob.size, lambda error, blob=blob.name: arrived(blob, error))  # type: ignore[misc]
+            self._puller(leader).request_blob(blob.name, blob.size, lambda error, blob=blob.name: arrived(blob, error))  # type: ignore[misc]
 
-    def settle(self, step: str, blobs: Sequence[TaskBlob]) -> None:
+    def on_step_logged(self, step: str, blobs: Sequence[TaskBlob]) -> None:
         """Unpins the offer of a step that is now in the log, and downloads any of its blobs that are missing."""
         if step in self._offered:
             del self._offered[step]

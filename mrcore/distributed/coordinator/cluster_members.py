@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from mrcore.transfer.segment_server import SegmentServer
 
 WELCOME_S = 1.0  # the interval between greetings to a worker that does not respond
-AGAIN_S = 60.0  # the retry delay after the data port failed to open
+OPEN_RETRY_S = 60.0  # the retry delay after the data port failed to open
 DATASET = "cluster:"
 Question = AskHolders | AskMembers | AskRing
 View = HoldersView | MembersView | RingView
@@ -85,13 +85,13 @@ class ClusterMembers:
         self._vouched: set[str] = set()
         self._welcomed: dict[str, float] = {}  # the time of the last greeting to each worker not known to be alive
 
-    def look(self) -> None:
+    def sync_workers(self) -> None:
         """Brings the membership up to date with the connected workers. Called on every tick.
 
         Starts the node once there is a worker, distributes changed keys, introduces new workers, and stops vouching for
         workers that have disconnected.
         """
-        workers = {name: worker for name, worker in self._server.ends.items() if worker.is_alive}
+        workers = {name: worker for name, worker in self._server.worker_connections.items() if worker.is_alive}
         now = time.monotonic()
         is_outdated = self._server.public_host and not self._advertised and are_loopback(self._addresses)
         if self.node is not None and is_outdated:  # the node started while all workers were on this machine
@@ -137,7 +137,7 @@ class ClusterMembers:
             ports: list[SegmentServer] = []
             try:
                 addresses = self._listen(towards, ports)
-                self._server.loop.soon(lambda: self._begin(addresses, ports))
+                self._server.loop.soon(lambda: self._start_node(addresses, ports))
             except MrcoreError as error:
                 self._server.loop.soon(lambda error=error: self._fail(ports, error))  # type: ignore[misc]
 
@@ -179,10 +179,10 @@ class ClusterMembers:
         for port in ports:
             port.close()
         self._is_opening = False
-        self._next_try = time.monotonic() + AGAIN_S
+        self._next_try = time.monotonic() + OPEN_RETRY_S
         self._server.note(f"the membership protocol has not started yet: {error}")
 
-    def _begin(self, addresses: tuple[str, ...], ports: list[SegmentServer]) -> None:
+    def _start_node(self, addresses: tuple[str, ...], ports: list[SegmentServer]) -> None:
         """Starts the membership node on the opened ports, unless this object was closed in the meantime."""
         host = socket.gethostname()
         self._is_opening = False
@@ -217,7 +217,7 @@ class ClusterMembers:
         node = self.node
         match question:
             case AskMembers():
-                say(MembersView(() if node is None else tuple([_seen(node, member) for member in node.members])))
+                say(MembersView(() if node is None else tuple([_member_view(node, member) for member in node.members])))
             case AskRing():
                 _Survey(node, say)
             case AskHolders():
@@ -226,7 +226,7 @@ class ClusterMembers:
                 if node is None:
                     say(HoldersView(ring_position, "", (), 0, 0, holders))
                 else:
-                    node.ring.look_up(ring_position, lambda lookup: say(_held(lookup, holders)))
+                    node.ring.look_up(ring_position, lambda lookup: say(_holders_view(lookup, holders)))
 
 
 class _Survey:
@@ -234,20 +234,20 @@ class _Survey:
 
     def __init__(self, node: MemberNode | None, reply: Callable[[View], None]) -> None:
         self._node = node
-        self._say = reply
-        self._ends: list[EndVisit] = []
-        self._left = 0 if node is None else node.ring.survey(self._take)
-        if not self._left:
-            self._tell()
+        self._reply = reply
+        self._visits: list[EndVisit] = []
+        self._remaining = 0 if node is None else node.ring.survey(self._on_visit_done)
+        if not self._remaining:
+            self._send_view()
 
-    def _take(self, visit: EndVisit) -> None:
-        self._ends.append(visit)
-        self._left -= 1
-        if not self._left:
-            self._tell()
+    def _on_visit_done(self, visit: EndVisit) -> None:
+        self._visits.append(visit)
+        self._remaining -= 1
+        if not self._remaining:
+            self._send_view()
 
-    def _tell(self) -> None:
-        visits = sorted(self._ends, key=lambda visit: visit.member.id)
+    def _send_view(self) -> None:
+        visits = sorted(self._visits, key=lambda visit: visit.member.id)
         seats = [
             SeenSeat(
                 visit.member.id,
@@ -258,10 +258,10 @@ class _Survey:
             for visit in visits
         ]
         hosts = 0 if self._node is None else len({worker.host: None for worker in self._node.workers.values()})
-        self._say(RingView(hosts, CONFIG.hosts + 1, tuple(seats), _fault(visits)))
+        self._reply(RingView(hosts, CONFIG.hosts + 1, tuple(seats), _ring_problem(visits)))
 
 
-def _fault(visits: list[EndVisit]) -> str:
+def _ring_problem(visits: list[EndVisit]) -> str:
     """Describes the first inconsistency in the ring, or returns "" if every member knows both neighbours."""
     for index, visit in enumerate(visits):
         if visit.predecessor is None:
@@ -289,7 +289,7 @@ def _known_holders(server: ClusterServer, key: str) -> dict[str, tuple[str, ...]
     return {str(output.attempt): (output.holder, *server.coordinator.copies_of(output.attempt, output.holder))}
 
 
-def _held(lookup: EndLookup, holders: dict[str, tuple[str, ...]]) -> HoldersView:
+def _holders_view(lookup: EndLookup, holders: dict[str, tuple[str, ...]]) -> HoldersView:
     """Combines the result of a ring lookup with the holders that the coordinator knows."""
     replicas = tuple(dict.fromkeys(successor.host for successor in lookup.successors if successor.name))
     return HoldersView(
@@ -297,7 +297,7 @@ def _held(lookup: EndLookup, holders: dict[str, tuple[str, ...]]) -> HoldersView
     )
 
 
-def _seen(node: MemberNode, member: Member) -> SeenMember:
+def _member_view(node: MemberNode, member: Member) -> SeenMember:
     """Returns the description of a member that is sent to drivers."""
     status = member.status.name.lower()
     since = node.since.get(member.name, 0.0)

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from mrcore.scheduler.records import Record
     from mrcore.wire.cluster_messages import Heartbeat
 
-LOOK_NS = 1_000_000_000  # the interval between scans for attempts and jobs that ended without an event
+SWEEP_INTERVAL_NS = 1_000_000_000  # the interval between scans for attempts and jobs that ended without an event
 PHASES = ("map", "reduce")
 OUTCOMES = ("committed", "failed", "lost", "cancelled", "discarded")
 JOB_OUTCOMES = ("completed", "failed", "cancelled")
@@ -58,11 +58,11 @@ class ClusterMetrics:
         self._jobs: dict[str, tuple[int, str]] = {}  # each job's start time and the outcome of its last step
         self._beats: dict[str, Heartbeat] = {}  # the latest heartbeat of each worker
         self._counts = Counter[str]()
-        self._ended = Counter[tuple[str, ...]]()
-        self._finished = Counter[str]()
+        self._attempt_outcomes = Counter[tuple[str, ...]]()
+        self._job_outcomes = Counter[str]()
         self._losses = Counter[str]()
         self._input_bytes = 0
-        self._next_look_ns = 0
+        self._next_sweep_ns = 0
         self._was_complete = False  # whether the step being ended had finished all its tasks
         self._attempt_seconds = Histogram("mrcore_cluster_attempt_seconds", "Duration of attempts.", "phase")
         self._job_seconds = Histogram("mrcore_cluster_job_seconds", "Duration of jobs, from their first step.")
@@ -103,9 +103,9 @@ class ClusterMetrics:
             self._end_attempt(event.worker, event.attempt, "committed" if is_committed else "discarded", now_ns)
         elif isinstance(event, events.AttemptFailed):
             self._end_attempt(event.worker, event.attempt, _FAILURES.get(event.failure, "failed"), now_ns)
-        elif isinstance(event, events.TimePassed) and now_ns >= self._next_look_ns:
-            self._next_look_ns = now_ns + LOOK_NS
-            self._look(now_ns)
+        elif isinstance(event, events.TimePassed) and now_ns >= self._next_sweep_ns:
+            self._next_sweep_ns = now_ns + SWEEP_INTERVAL_NS
+            self._sweep(now_ns)
 
     def _count_record(self, record: Record, event: events.Event, now_ns: int) -> None:
         """Updates the input, lost output and job metrics from a journal record."""
@@ -131,18 +131,18 @@ class ClusterMetrics:
     def _end_attempt(self, worker: str, attempt: AttemptId, outcome: str, now_ns: int) -> None:
         """Records the outcome and duration of an attempt, unless it was already counted or is still running."""
         if (worker, attempt) in self._attempts and not self._server.coordinator.scheduler.has(worker, attempt):
-            self._ended[_phase_of(attempt), outcome] += 1
+            self._attempt_outcomes[_phase_of(attempt), outcome] += 1
             self._attempt_seconds.observe((now_ns - self._attempts.pop((worker, attempt))) / 1e9, _phase_of(attempt))
 
-    def _look(self, now_ns: int) -> None:
+    def _sweep(self, now_ns: int) -> None:
         """Counts the attempts and jobs that ended without an event, and forgets departed workers."""
         for worker, attempt in list(self._attempts):
             self._end_attempt(worker, attempt, "lost", now_ns)
         for name in [name for name in self._jobs if name not in self._server.driver_sessions]:
             began_ns, outcome = self._jobs.pop(name)
-            self._finished[outcome] += 1
+            self._job_outcomes[outcome] += 1
             self._job_seconds.observe((now_ns - began_ns) / 1e9)
-        self._beats = {name: beat for name, beat in self._beats.items() if name in self._server.ends}
+        self._beats = {name: beat for name, beat in self._beats.items() if name in self._server.worker_connections}
 
     # ---- reporting -------------------------------------------------------------------------------
 
@@ -159,7 +159,7 @@ class ClusterMetrics:
         yield Metric("mrcore_cluster_info", "Always 1; the label has the version.", "version").set(1, __version__)
         drivers = Counter(job.driver for job in view.jobs)
         states = Counter(worker.state for worker in view.workers)
-        yield _each(
+        yield _labelled_metric(
             "mrcore_cluster_jobs",
             "Jobs, by the connection state of their driver.",
             "state",
@@ -167,29 +167,35 @@ class ClusterMetrics:
             drivers,
         )
         running = Counter(_phase_of(attempt) for worker in workers for attempt in worker.attempts)
-        yield _each("mrcore_cluster_tasks_running", "Running attempts.", "phase", PHASES, running)
+        yield _labelled_metric("mrcore_cluster_tasks_running", "Running attempts.", "phase", PHASES, running)
         waiting = sum(max(0, job.tasks - job.done - job.running) for job in view.jobs)
         yield Metric("mrcore_cluster_tasks_waiting", "Pending tasks of submitted steps.").set(waiting)
-        yield _each("mrcore_workers", "Workers known to the coordinator.", "state", STATES, states)
+        yield _labelled_metric("mrcore_workers", "Workers known to the coordinator.", "state", STATES, states)
         free = sum(max(0, worker.slots - worker.busy) for worker in view.workers if worker.state == "live")
         slots = Counter(busy=running.total(), free=free)
-        yield _each("mrcore_slots", "Task slots, by state. Only live workers have free slots.", "state", slots, slots)
+        yield _labelled_metric(
+            "mrcore_slots", "Task slots, by state. Only live workers have free slots.", "state", slots, slots
+        )
         connected = [worker.name for worker in view.workers if worker.state in ("live", "avoided", "draining")]
         disks = [self._beats[name].disk for name in connected if name in self._beats]
         disk = Counter(used=sum(used for used, _ in disks), free=sum(free_bytes for _, free_bytes in disks))
-        yield _each("mrcore_disk_bytes", "Disk space of workers, used and free.", "kind", disk, disk)
+        yield _labelled_metric("mrcore_disk_bytes", "Disk space of workers, used and free.", "kind", disk, disk)
         least_free = min([free_bytes for _, free_bytes in disks], default=0)
         yield Metric("mrcore_disk_least_free_bytes", "Lowest free disk space of any worker.").set(least_free)
 
     def _counters(self) -> Iterator[Metric]:
-        yield _each("mrcore_cluster_jobs_finished_total", "Jobs that ended.", "outcome", JOB_OUTCOMES, self._finished)
+        yield _labelled_metric(
+            "mrcore_cluster_jobs_finished_total", "Jobs that ended.", "outcome", JOB_OUTCOMES, self._job_outcomes
+        )
         yield self._job_seconds
         attempts = Metric("mrcore_cluster_attempts_total", "Attempts that ended.", "phase", "outcome")
         for labels in [(phase, outcome) for phase in PHASES for outcome in OUTCOMES]:
-            attempts.set(self._ended[labels], *labels)
+            attempts.set(self._attempt_outcomes[labels], *labels)
         yield from (attempts, self._attempt_seconds)
         yield Metric("mrcore_cluster_input_bytes_total", "Input of committed tasks.").set(self._input_bytes)
-        yield _each("mrcore_outputs_lost_total", "Committed outputs that were lost.", "reason", LOSSES, self._losses)
+        yield _labelled_metric(
+            "mrcore_outputs_lost_total", "Committed outputs that were lost.", "reason", LOSSES, self._losses
+        )
         expired = self._server.coordinator.scheduler.lost_count
         yield Metric("mrcore_lease_expired_total", "Worker leases that expired.").set(expired)
 
@@ -199,7 +205,9 @@ class ClusterMetrics:
             "mrcore_shuffle_bytes_total", "Bytes of outputs that workers fetched and served.", "direction"
         )
         yield shuffle_bytes.set(counts["bytes_in"], "in").set(counts["bytes_out"], "out")
-        yield _each("mrcore_fetches_total", "Outputs and slices that workers requested.", "outcome", FETCHES, counts)
+        yield _labelled_metric(
+            "mrcore_fetches_total", "Outputs and slices that workers requested.", "outcome", FETCHES, counts
+        )
         bounds = [bound_ns / 1e9 for bound_ns in FIRST_BYTE_NS]
         latencies = Histogram("mrcore_fetch_first_byte_seconds", "Latency of fetch requests.", bounds=bounds)
         latencies.merge([counts[name] for name in _BUCKETS], counts["first_byte_ns"] / 1e9)
@@ -208,7 +216,7 @@ class ClusterMetrics:
         yield Metric("mrcore_fetch_hedge_won_total", "Hedged requests that won.").set(counts["hedge_won"])
 
 
-def _each(name: str, help_text: str, label: str, values: Iterable[str], counts: Counter[str]) -> Metric:
+def _labelled_metric(name: str, help_text: str, label: str, values: Iterable[str], counts: Counter[str]) -> Metric:
     """Returns a metric with a series for every label value, so that each series exists before its first event."""
     metric = Metric(name, help_text, label)
     for value in values:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from mrcore.base.ids import job_of_step
-from mrcore.distributed.driver.checked_jobs import told_eviction
+from mrcore.distributed.driver.checked_jobs import describe_eviction
 from mrcore.scheduler.worker import TABLE
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
 from mrcore.wire.view_messages import SeenEviction, SeenJob, SeenRefusal, SeenWorker, View
@@ -31,7 +31,7 @@ def view_of(server: ClusterServer, log: SeenLog | None) -> View:
         log: the status of the replicated log, if there is one.
     """
     scheduler = server.coordinator.scheduler
-    connections = server.ends
+    connections = server.worker_connections
     evicted = scheduler.ledger.evicted
     workers = [
         SeenWorker(
@@ -42,13 +42,13 @@ def view_of(server: ClusterServer, log: SeenLog | None) -> View:
             len(worker.attempts),
             worker.memory_bytes,
             clipped(worker.build, TEXT_MAX),
-            *_known_of(connections.get(worker.name)),
+            *_addresses_and_clock_offset(connections.get(worker.name)),
             server.metrics.disk_of(worker.name),
         )
         for worker in scheduler.workers()
     ]
     steps: dict[str, list[JobLedger]] = {
-        name: [] for name, driver_session in server.driver_sessions.items() if driver_session.is_kept
+        name: [] for name, driver_session in server.driver_sessions.items() if driver_session.is_detached
     }
     for job in scheduler.ledger.jobs.values():
         if not job.outcome:
@@ -57,16 +57,16 @@ def view_of(server: ClusterServer, log: SeenLog | None) -> View:
     jobs = [
         SeenJob(
             name,
-            _driver_of(server.driver_sessions, name),
-            *_count(job_steps),
+            _driver_state(server.driver_sessions, name),
+            *_count_tasks(job_steps),
             running[name],
-            _clock_of(server.driver_sessions, name),
+            _driver_clock_offset_ms(server.driver_sessions, name),
             clipped(next(filter(None, [scheduler.why_waiting(step.name) for step in job_steps]), ""), TEXT_MAX),
         )
         for name, job_steps in sorted(steps.items())
     ]
     evictions = tuple(
-        [SeenEviction(name, clipped(told_eviction(eviction), TEXT_MAX)) for name, eviction in evicted.items()]
+        [SeenEviction(name, clipped(describe_eviction(eviction), TEXT_MAX)) for name, eviction in evicted.items()]
     )
     refusals = [SeenRefusal(name, clipped(reason, TEXT_MAX)) for name, (_, reason) in server.recent_refusals().items()]
     return View(tuple(workers), tuple(jobs), log, evictions, refusals=tuple(refusals))
@@ -77,32 +77,32 @@ def clocks_of(server: ClusterServer) -> list[tuple[str, int | None]]:
 
     The skew is 0 if it is small enough for timestamps, and None if it is unknown.
     """
-    workers = [(f"worker {name}", worker.offset.wrong_ms) for name, worker in server.ends.items()]
+    workers = [(f"worker {name}", worker.offset.wrong_ms) for name, worker in server.worker_connections.items()]
     return workers + [
         (f"the driver of {name}", driver_session.offset.wrong_ms)
         for name, driver_session in server.driver_sessions.items()
     ]
 
 
-def _known_of(worker: WorkerEnd | None) -> tuple[tuple[str, ...], int | None]:
+def _addresses_and_clock_offset(worker: WorkerEnd | None) -> tuple[tuple[str, ...], int | None]:
     return ((), None) if worker is None else (worker.addresses, worker.offset.ahead_ms)
 
 
-def _clock_of(driver_sessions: Mapping[str, DriverSession], job: str) -> int | None:
+def _driver_clock_offset_ms(driver_sessions: Mapping[str, DriverSession], job: str) -> int | None:
     return driver_sessions[job].offset.ahead_ms if job in driver_sessions else None
 
 
-def _driver_of(driver_sessions: Mapping[str, DriverSession], job: str) -> str:
+def _driver_state(driver_sessions: Mapping[str, DriverSession], job: str) -> str:
     """Returns whether a job's driver is connected (``here``), disconnected (``away``) or ``detached``."""
     driver_session = driver_sessions.get(job)
     if driver_session is None:
         return "away"
-    if driver_session.is_kept:
+    if driver_session.is_detached:
         return "detached"
     return "here" if driver_session.is_connected else "away"
 
 
-def _count(steps: list[JobLedger]) -> tuple[int, int]:
+def _count_tasks(steps: list[JobLedger]) -> tuple[int, int]:
     """Returns the total number of tasks in the steps, and the number that are committed."""
     attempts = [stage.attempts for step in steps for stage in step.stages]
     return sum(map(len, attempts)), sum(number >= 0 for numbers in attempts for number in numbers)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.base.ids import LossReason, job_of_step
-from mrcore.distributed.driver.checked_jobs import told_eviction
+from mrcore.distributed.driver.checked_jobs import describe_eviction
 from mrcore.errors import AuthenticationError, ProtocolError
 from mrcore.executors.coordinator.observer import Observer
 from mrcore.executors.coordinator.wire_adapter import parse_output_name
@@ -49,7 +49,7 @@ class DriverNotifier(Observer):
         server = self._server
         is_running = server.coordinator.scheduler.has
         # The worker's latest connection, if it has one.
-        connection = server.ends.get(worker)
+        connection = server.worker_connections.get(worker)
         stamp = 0 if connection is None else connection.stamp
         match message:
             # The new addresses have not been checked for reachability.
@@ -60,26 +60,30 @@ class DriverNotifier(Observer):
             case AskPiece() if connection is not None:
                 connection.ask(message)
             case InputsFound():
-                server.questions.hear(worker, message)
+                server.questions.forward_reply(worker, message)
             case PartsHeld() | PartGone() if connection is not None:
-                server.datasets.hear(worker, message)
+                server.datasets.handle_worker_report(worker, message)
             case wire.OutputLost():
                 output = parse_output_name(message.name)
                 committed = server.coordinator.scheduler.output(output)
                 if message.reason is LossReason.CORRUPT and committed is not None and committed.digest:
                     description = f"a copy of {output} that differs from the verified result"
                     server.note(f"worker {committed.holder} serves {description}, as reported by worker {worker}")
-                server.ports.doubt(server.coordinator, output, message.reason)
+                server.ports.verify_unreachable(server.coordinator, output, message.reason)
             case wire.AttemptNoted() | wire.AttemptFailed() if is_running(worker, message.attempt):
-                server.tell(message.attempt.job, driver_wire.WorkerSaid(worker, FROM_WORKER.encode(message), stamp))
+                server.notify_driver(
+                    message.attempt.job, driver_wire.WorkerSaid(worker, FROM_WORKER.encode(message), stamp)
+                )
             case wire.AttemptFinished() if is_running(worker, message.attempt):  # the commit record carries the result
                 summary = msgspec.structs.replace(message, result=b"", counters={})
-                server.tell(message.attempt.job, driver_wire.WorkerSaid(worker, FROM_WORKER.encode(summary), stamp))
+                server.notify_driver(
+                    message.attempt.job, driver_wire.WorkerSaid(worker, FROM_WORKER.encode(summary), stamp)
+                )
             case wire.Heartbeat():
                 server.metrics.on_heartbeat(worker, message)
-                self._tell_progress(worker, message)
+                self._forward_progress(worker, message)
 
-    def _tell_progress(self, worker: str, message: wire.Heartbeat) -> None:
+    def _forward_progress(self, worker: str, message: wire.Heartbeat) -> None:
         """Sends each driver the part of a heartbeat that covers the attempts of its job."""
         by_job: dict[str, list[RunningAttempt]] = {}
         for running in message.running:
@@ -89,7 +93,7 @@ class DriverNotifier(Observer):
             job_heartbeat = wire.Heartbeat(
                 message.generation, message.sequence, tuple(job_attempts), message.free_memory_bytes
             )
-            self._server.tell(
+            self._server.notify_driver(
                 job_attempts[0].attempt.job, driver_wire.WorkerSaid(worker, FROM_WORKER.encode(job_heartbeat))
             )
 
@@ -104,24 +108,24 @@ class DriverNotifier(Observer):
     def on_action(self, action: actions.Action, now_ns: int) -> None:
         """Notifies the driver when one of its attempts starts."""
         if isinstance(action, actions.StartAttempt):
-            connection = self._server.ends.get(action.worker)
+            connection = self._server.worker_connections.get(action.worker)
             stamp = self._server.clock.stamp()
             host = "" if connection is None else connection.host
             message = driver_wire.AttemptStarted(action.attempt, action.worker, action.is_speculative, host, stamp)
-            self._server.tell(action.attempt.job, message)
+            self._server.notify_driver(action.attempt.job, message)
 
     def on_record_durable(self, record: Record) -> None:
         """Routes a durable record to the dataset catalog, the server or the driver of its step."""
         if isinstance(record, DatasetWritten | DatasetRemoved):
-            return self._server.datasets.durable(record)
+            return self._server.datasets.on_record_durable(record)
         if isinstance(record, WorkerEvicted):
-            self._server.note(told_eviction(record))
+            self._server.note(describe_eviction(record))
         if isinstance(record, DriverLeft):
-            self._server.driver_left(record.job)
+            self._server.on_detach_durable(record.job)
         elif isinstance(record, JobAdmitted):
-            self._server.snapshots.want(record.job)
-        elif not isinstance(record, LifeBegan) and not self._server.snapshots.have(record.job):
-            self._server.tell(record.job, driver_wire.RecordWritten(encode_record(record)))
+            self._server.snapshots.request_snapshot(record.job)
+        elif not isinstance(record, LifeBegan) and not self._server.snapshots.is_snapshot_pending(record.job):
+            self._server.notify_driver(record.job, driver_wire.RecordWritten(encode_record(record)))
         return None
 
     def on_peer_error(self, worker: str, error: AuthenticationError | ProtocolError) -> None:

@@ -39,7 +39,7 @@ WAITING_BYTES_MAX = 2 * FROM_DRIVER_BYTES_MAX
 """The limit on the total size of submissions that wait for their blobs, which a driver might never send."""
 
 
-class _Gathering(NamedTuple):
+class _PendingSubmission(NamedTuple):
     """A submission whose blobs are still being transferred."""
 
     number: int  # the submission's sequence number in this session
@@ -56,8 +56,8 @@ class DriverSession:
         server: the coordinator's server.
 
     Attributes:
-        seen: the monotonic time at which the driver was last connected.
-        is_kept: whether the job is detached, and so waits for a driver indefinitely.
+        last_seen: the monotonic time at which the driver was last connected.
+        is_detached: whether the job is detached, and so waits for a driver indefinitely.
         is_leaving: whether the driver is waiting for all of the job's attempts to stop.
         is_over: whether the driver has ended the job.
         offset: how far the driver's clock is ahead of the coordinator's.
@@ -66,18 +66,18 @@ class DriverSession:
     def __init__(self, job: str, server: ClusterServer) -> None:
         self.job = job
         self._server = server
-        self.seen = server.time.monotonic()
-        self.is_kept = False
+        self.last_seen = server.time.monotonic()
+        self.is_detached = False
         self._connection: Connection | None = None
         self._unsent: list[bytes] = []
         self._frames = StampedFrames(server.clock, FROM_DRIVER_BYTES_MAX)
         self.offset = ClockOffset()
-        self._puller = BlobPuller(server.blobs, self.say)
+        self._puller = BlobPuller(server.blobs, self.queue_message)
         self._build = ""
         self.is_leaving = False
         self.is_over = False
-        self._wanted: dict[AttemptId, None] = {}  # outputs whose location the driver is waiting for
-        self._gathering: dict[str, _Gathering] = {}  # the latest submission of each step
+        self._requested_outputs: dict[AttemptId, None] = {}  # outputs whose location the driver is waiting for
+        self._pending_submissions: dict[str, _PendingSubmission] = {}  # the latest submission of each step
         self._submissions = 0
 
     @property
@@ -98,22 +98,22 @@ class DriverSession:
         self.offset = ClockOffset()
         self._frames = StampedFrames(self._server.clock, FROM_DRIVER_BYTES_MAX, self.offset.hear)
         self._build = message.build
-        self.is_kept = False
+        self.is_detached = False
         self.is_over = False
-        self._wanted.clear()
+        self._requested_outputs.clear()
         self._server.detach(self.job, is_detached=False)
         steps = self._server.steps_of(self.job)
         complete = tuple([name for name, is_complete in steps.items() if is_complete])
         slots = self._server.slots_for(self._build)
         workers = self._server.coordinator.scheduler.count_workers(self._build)
-        self.say(wire.JobOpened(tuple(steps), complete, slots, self._server.backend.safe, workers))
+        self.queue_message(wire.JobOpened(tuple(steps), complete, slots, self._server.backend.durability, workers))
         self._puller.restart()
 
-    def leave(self, connection: Connection) -> None:
+    def on_disconnected(self, connection: Connection) -> None:
         """Records that a connection has ended. Does nothing if it was already replaced."""
         if self._connection is connection:
             self._connection = None
-            self.seen = self._server.time.monotonic()
+            self.last_seen = self._server.time.monotonic()
 
     def close(self) -> None:
         """Closes the connection, deletes partial blobs, and unpins the blobs of steps that were never submitted."""
@@ -122,10 +122,10 @@ class DriverSession:
             self._connection.close()
             self._connection = None
         self._puller.close()
-        for step in list(self._gathering):
+        for step in list(self._pending_submissions):
             self._drop(step)
 
-    def say(self, message: wire.ToDriver) -> None:
+    def queue_message(self, message: wire.ToDriver) -> None:
         """Queues a message for the next :meth:`flush`, or drops it if no driver is connected."""
         if self._connection is None:
             return
@@ -140,7 +140,7 @@ class DriverSession:
             else:  # the driver will reconnect and receive the job's current state
                 self._server.note(f"job {self.job}: cannot send {type(message).__name__} to its driver: {error}")
                 connection = self._connection
-                self.leave(connection)
+                self.on_disconnected(connection)
                 connection.close()
 
     def flush(self) -> None:
@@ -152,7 +152,7 @@ class DriverSession:
                 try:
                     self._connection.send(data)
                 except OSError:
-                    self.leave(self._connection)
+                    self.on_disconnected(self._connection)
 
     # ---- messages from the driver -----------------------------------------------------------------
 
@@ -165,67 +165,78 @@ class DriverSession:
         for payload in self._frames.feed(data):
             message = FROM_DRIVER.decode(payload)
             assert not isinstance(message, UnknownMessage)
-            self._take(message)
+            self._handle_message(message)
 
-    def _take(self, message: wire.FromDriver) -> None:
+    def _handle_message(self, message: wire.FromDriver) -> None:
         match message:
             case BlobPiece():
-                self._puller.take(message)
+                self._puller.receive_piece(message)
             case wire.SubmitStep():
-                self._check(message.step)
-                self._gather(message.step, decode_submission(message.submission), len(message.submission))
+                self._check_step_ownership(message.step)
+                self._fetch_blobs_and_submit(
+                    message.step, decode_submission(message.submission), len(message.submission)
+                )
             case wire.WantOutput():
-                self._check(message.output.job)
-                self._look_for(message.output)
+                self._check_step_ownership(message.output.job)
+                self._send_output_location(message.output)
             case wire.OutputPublished():
-                self._check(message.output.job)
+                self._check_step_ownership(message.output.job)
                 self._server.coordinator.published(message.output, self._server.time.monotonic_ns())
             case wire.OutputMissed():
-                self._check(message.output.job)
+                self._check_step_ownership(message.output.job)
                 coordinator = self._server.coordinator
                 coordinator.report_lost(message.output, message.reason, self._server.time.monotonic_ns())
-                self._server.ports.doubt(coordinator, message.output, message.reason)
+                self._server.ports.verify_unreachable(coordinator, message.output, message.reason)
             case wire.EndStep():
-                self._check(message.step)
+                self._check_step_ownership(message.step)
                 self._server.end_step(message.step)
             case wire.LeaveJob():
-                self.is_kept = message.keeping is wire.Keeping.DETACHED
+                self.is_detached = message.keeping is wire.Keeping.DETACHED
                 self.is_leaving = True
-                self._server.detach(self.job, is_detached=self.is_kept)
+                self._server.detach(self.job, is_detached=self.is_detached)
                 if message.keeping is wire.Keeping.ENDED:
                     self.is_over = True  # also drops steps whose blobs are still being transferred
                     self._server.end_steps(self.job)
             case FindInputs():
-                self._server.questions.ask(message, self.say)
+                self._server.questions.ask(message, self.queue_message)
             case AskHolders() | AskMembers() | AskRing():
-                self._server.members.answer(message, self.say)
+                self._server.members.answer(message, self.queue_message)
             case ClaimDataset() | CommitDataset() | FindDataset() | ListDatasets() | RemoveDataset():
-                self._server.backend.confirm(lambda log: self._server.datasets.ask(message, self.say))
+                self._server.backend.confirm_leadership(
+                    lambda log: self._server.datasets.ask(message, self.queue_message)
+                )
             case AskView():
-                self._server.backend.confirm(lambda log: self._show(log, wants_metrics=message.wants_metrics))
+                self._server.backend.confirm_leadership(
+                    lambda log: self._send_cluster_view(log, wants_metrics=message.wants_metrics)
+                )
             case wire.OpenJob():
                 raise ProtocolError("the driver tried to open a second job on one connection")
 
-    def _show(self, log: SeenLog | None, *, wants_metrics: bool) -> None:
+    def _send_cluster_view(self, log: SeenLog | None, *, wants_metrics: bool) -> None:
         metrics = self._server.metrics.text() if wants_metrics else ""
-        self.say(msgspec.structs.replace(view_of(self._server, log), metrics=metrics))
+        self.queue_message(msgspec.structs.replace(view_of(self._server, log), metrics=metrics))
 
-    def _check(self, step: str) -> None:
+    def _check_step_ownership(self, step: str) -> None:
         """Raises AuthenticationError unless the step belongs to this session's job."""
         if step.rpartition("-")[0] != self.job:
             raise AuthenticationError(
                 f"the driver of job {self.job} referred to step {step}, which belongs to another job"
             )
 
-    def _gather(self, step: str, submission: Submission, size: int) -> None:
+    def _fetch_blobs_and_submit(self, step: str, submission: Submission, size: int) -> None:
         """Downloads a step's missing blobs from the driver, replicates them, and then submits the step."""
-        if size + sum(pending.size for name, pending in self._gathering.items() if name != step) > WAITING_BYTES_MAX:
+        if (
+            size + sum(pending.size for name, pending in self._pending_submissions.items() if name != step)
+            > WAITING_BYTES_MAX
+        ):
             self.refuse(step, UsageError("too many steps at a time wait for their files: submit one after the other"))
             return
         blobs = blobs_of(submission.payload)
         number = self._submissions + 1
         self._submissions = number
-        self._gathering[step] = _Gathering(number, submission, size, step not in self._server.steps_of(self.job))
+        self._pending_submissions[step] = _PendingSubmission(
+            number, submission, size, step not in self._server.steps_of(self.job)
+        )
         self._server.blobs.pin(step, [blob.name for blob in blobs])
         remaining = len(blobs)
 
@@ -233,25 +244,25 @@ class DriverSession:
         def on_blob_done(error: MrcoreError | None) -> None:
             nonlocal remaining
             remaining -= 1
-            if not self._is_gathering(step, number):
+            if not self._is_submission_pending(step, number):
                 return
             if error is not None:
                 self.refuse(step, error)
             elif not remaining:
-                self._server.backend.spread(step, blobs, submit)
+                self._server.backend.replicate_blobs(step, blobs, submit)
 
         def submit() -> None:
-            if self._is_gathering(step, number):
-                self._submit(step, self._gathering[step].submission)
+            if self._is_submission_pending(step, number):
+                self._submit(step, self._pending_submissions[step].submission)
 
         for blob in blobs:
-            self._puller.want(blob.name, blob.size, on_blob_done)
+            self._puller.request_blob(blob.name, blob.size, on_blob_done)
         if not blobs:
             submit()
 
-    def _is_gathering(self, step: str, number: int) -> bool:
+    def _is_submission_pending(self, step: str, number: int) -> bool:
         """Returns whether a submission is still pending: neither refused nor replaced by a newer one."""
-        pending = self._gathering.get(step)
+        pending = self._pending_submissions.get(step)
         return pending is not None and pending.number == number
 
     def _submit(self, step: str, submission: Submission) -> None:
@@ -260,32 +271,32 @@ class DriverSession:
             return
         try:
             self._server.submit(step, submission, encode_payload(submission.payload))
-            self._gathering.pop(step, None)
+            self._pending_submissions.pop(step, None)
         except UsageError as error:
             self.refuse(step, error)
 
     def refuse(self, step: str, error: MrcoreError) -> None:
         """Drops a step's pending submission, and sends the driver the error that prevents it from running."""
         self._drop(step)
-        self.say(wire.Refused(step, class_name(error), clipped(str(error), TEXT_MAX)))
+        self.queue_message(wire.Refused(step, class_name(error), clipped(str(error), TEXT_MAX)))
 
     def _drop(self, step: str) -> None:
         """Discards a step's pending submission, and unpins its blobs unless the step is already running."""
-        pending = self._gathering.pop(step, None)
+        pending = self._pending_submissions.pop(step, None)
         if pending is not None and pending.is_new:
             self._server.blobs.unpin(step)
 
     # ---- deferred replies --------------------------------------------------------------
 
-    def look_for_news(self) -> None:
+    def send_deferred_replies(self) -> None:
         """Sends the replies that have become ready: output locations, and the confirmation of leaving the job."""
-        if self.is_leaving and self._server.is_quiet(self.job):
+        if self.is_leaving and self._server.can_driver_leave(self.job):
             self.is_leaving = False
-            self.say(wire.JobLeft())
-        for output in list(self._wanted):
-            self._look_for(output)
+            self.queue_message(wire.JobLeft())
+        for output in list(self._requested_outputs):
+            self._send_output_location(output)
 
-    def _look_for(self, output: AttemptId) -> None:
+    def _send_output_location(self, output: AttemptId) -> None:
         """Sends the driver the location of an output, or defers the reply until the output's worker reconnects.
 
         Sends nothing for a lost output, because the driver learns of the loss from a journal record.
@@ -293,8 +304,8 @@ class DriverSession:
         coordinator = self._server.coordinator
         file = coordinator.output(output)
         if file is None and coordinator.scheduler.output(output) is not None:  # its worker has not reconnected yet
-            self._wanted[output] = None
+            self._requested_outputs[output] = None
             return
-        self._wanted.pop(output, None)
+        self._requested_outputs.pop(output, None)
         if file is not None:
-            self.say(wire.OutputAt(output, file, coordinator.key_of(output.job)))
+            self.queue_message(wire.OutputAt(output, file, coordinator.key_of(output.job)))

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 OPEN_MAX = 1000  # the limit on unanswered queries, which accumulate when workers die
 
 
-class _Asked(NamedTuple):
+class _PendingQuery(NamedTuple):
     worker: str
     number: int  # the driver's own number for the query
     tell: Callable[[InputsFound], None]
@@ -30,7 +30,7 @@ class InputQuestions:
     def __init__(self, coordinator: Coordinator) -> None:
         self._coordinator = coordinator
         self._numbers = itertools.count(1)
-        self._open: dict[int, _Asked] = {}
+        self._open: dict[int, _PendingQuery] = {}
 
     def ask(self, question: FindInputs, tell: Callable[[InputsFound], None]) -> None:
         """Forwards a query to a worker on the requested host, or replies with an error if there is none."""
@@ -40,12 +40,12 @@ class InputQuestions:
             tell(InputsFound(question.number, b"", f"no worker is on host {question.host}: there are {available}"))
             return
         number = next(self._numbers)
-        self._open[number] = _Asked(hosts[question.host], question.number, tell)
+        self._open[number] = _PendingQuery(hosts[question.host], question.number, tell)
         if len(self._open) > OPEN_MAX:
             del self._open[next(iter(self._open))]
         self._coordinator.say(hosts[question.host], msgspec.structs.replace(question, number=number))
 
-    def hear(self, worker: str, answer: InputsFound) -> None:
+    def forward_reply(self, worker: str, answer: InputsFound) -> None:
         """Forwards a reply to the driver that sent the query, provided that it comes from the queried worker."""
         query = self._open.get(answer.number)
         if query is not None and query.worker == worker:

@@ -19,7 +19,7 @@ from mrcore.net.addresses import resolve
 from mrcore.net.event_loop import EventLoop
 from mrcore.net.listener import Listener
 from mrcore.telemetry.metrics import CONTENT_TYPE, exposition
-from mrcore.wire.greetings import SPOKEN, Role
+from mrcore.wire.greetings import SUPPORTED_VERSIONS, Role
 from mrcore.wire.handshake import Peer, Step
 from mrcore.wire.handshake_table import State
 
@@ -29,37 +29,37 @@ if TYPE_CHECKING:
 
     from mrcore.net.addresses import Address
     from mrcore.net.certificates import Certificate
-    from mrcore.net.greeting import Known, PeerConnection
+    from mrcore.net.greeting import AuthenticatedConnection, PeerConnection
     from mrcore.net.tokens import TokenSource
 
 METRICS_PORT = 7459
-ANSWER_S = 5.0  # the timeout for the coordinator's thread to produce the metrics
+METRICS_TIMEOUT_S = 5.0  # the timeout for the coordinator's thread to produce the metrics
 ANSWERING_MAX = 64  # the limit on connections whose response is still being sent
 # A placeholder identity, because a listener hands over only connections that have one.
-_ANYBODY = Peer(Role.DRIVER, "scraper", SPOKEN.newest, is_newer=False)
+_ANONYMOUS_PEER = Peer(Role.DRIVER, "scraper", SUPPORTED_VERSIONS.newest, is_newer=False)
 _NO_TOKEN = (
     "no valid metrics token: send the header 'Authorization: Bearer TOKEN', where TOKEN is the output of 'mrcore "
     "token show --metrics'"
 )
 
 
-class Measured(Protocol):
+class MetricsSource(Protocol):
     """The interface that the metrics port needs from any kind of coordinator. It is thread-safe."""
 
     @property
     def is_alive(self) -> bool: ...
-    def tell_metrics(self, told: Callable[[str], None]) -> None: ...
+    def request_metrics(self, told: Callable[[str], None]) -> None: ...
     def close(self) -> None: ...
 
 
-class _Answer(NamedTuple):
+class _Response(NamedTuple):
     status: str
     body: bytes
     content_type: str = "text/plain; charset=utf-8"
     more: str = ""  # extra header lines
 
 
-def check_reach(addresses: Sequence[Address], certificate: Certificate | None) -> None:
+def require_tls_or_loopback(addresses: Sequence[Address], certificate: Certificate | None) -> None:
     """Raises UsageError if other machines could connect to one of the addresses without TLS."""
     for address in addresses:
         if certificate is None and not resolve(address)[0].is_loopback:
@@ -81,7 +81,7 @@ class MetricsPort:
 
     def __init__(
         self,
-        coordinator: Measured,
+        coordinator: MetricsSource,
         addresses: Sequence[Address],
         certificate: Certificate | None,
         tokens: TokenSource,
@@ -102,7 +102,7 @@ class MetricsPort:
                     certificate,
                     lambda binding, deadline_ns: _Request(),
                     loop.watch,
-                    self._answer,
+                    self._send_response,
                     lambda text: note(f"metrics port: {text}"),
                 )
                 loop.soon(lambda: loop.add(self))
@@ -121,11 +121,11 @@ class MetricsPort:
         self._loop.close()
         self._coordinator.close()
 
-    def _answer(self, request: Known) -> None:
+    def _send_response(self, request: AuthenticatedConnection) -> None:
         """Sends the response to a complete request, and closes the connection."""
         connection = request.connection
-        self._loop.watch(connection.fd, select.POLLIN, lambda mask: connection.go_on())
-        status, body, content_type, extra_headers = self._answer_to(request.rest)
+        self._loop.watch(connection.fd, select.POLLIN, lambda mask: connection.on_writable())
+        status, body, content_type, extra_headers = self._build_response(request.rest)
         head = f"HTTP/1.1 {status}\r\nContent-Type: {content_type}\r\nContent-Length: {len(body)}\r\n{extra_headers}"
         head += "Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\nConnection: close\r\n\r\n"
         with contextlib.suppress(OSError):  # the client has disconnected
@@ -136,27 +136,27 @@ class MetricsPort:
             if len(self._answering) > ANSWERING_MAX:
                 self._answering.popleft().abort()
 
-    def _answer_to(self, head: bytes) -> _Answer:
+    def _build_response(self, head: bytes) -> _Response:
         """Returns the response to a request, given its request line and headers."""
         request_line, *headers = head.split(b"\r\n")
         words = request_line.split(b" ")
         if len(words) != 3 or not words[2].startswith(b"HTTP/1."):
-            return _Answer("400 Bad Request", b"not an HTTP/1 request: ask for /metrics or /healthz\n")
+            return _Response("400 Bad Request", b"not an HTTP/1 request: ask for /metrics or /healthz\n")
         path = words[1].partition(b"?")[0]
         if path not in (b"/metrics", b"/healthz"):
-            return _Answer("404 Not Found", b"no such path: ask for /metrics or /healthz\n")
+            return _Response("404 Not Found", b"no such path: ask for /metrics or /healthz\n")
         if words[0] not in (b"GET", b"HEAD"):
-            return _Answer("405 Method Not Allowed", b"no such method: use GET\n", more="Allow: GET, HEAD\r\n")
+            return _Response("405 Method Not Allowed", b"no such method: use GET\n", more="Allow: GET, HEAD\r\n")
         if path == b"/healthz" and self.is_alive:
-            return _Answer("200 OK", b"ok\n")
+            return _Response("200 OK", b"ok\n")
         if path == b"/metrics" and not self._has_token(headers):
-            return _Answer("401 Unauthorized", f"{_NO_TOKEN}\n".encode(), more="WWW-Authenticate: Bearer\r\n")
+            return _Response("401 Unauthorized", f"{_NO_TOKEN}\n".encode(), more="WWW-Authenticate: Bearer\r\n")
         texts: queue.SimpleQueue[str] = queue.SimpleQueue()
         with contextlib.suppress(queue.Empty):
             if self.is_alive and path == b"/metrics":
-                self._coordinator.tell_metrics(texts.put)
-                return _Answer("200 OK", exposition([]) + texts.get(timeout=ANSWER_S).encode(), CONTENT_TYPE)
-        return _Answer("503 Service Unavailable", b"the coordinator does not answer: see its log\n")
+                self._coordinator.request_metrics(texts.put)
+                return _Response("200 OK", exposition([]) + texts.get(timeout=METRICS_TIMEOUT_S).encode(), CONTENT_TYPE)
+        return _Response("503 Service Unavailable", b"the coordinator does not answer: see its log\n")
 
     def _has_token(self, headers: Sequence[bytes]) -> bool:
         for name, _, value in [header.partition(b":") for header in headers]:
@@ -199,7 +199,7 @@ class _Request:
     def handle_bytes(self, data: bytes, now_ns: int) -> Step:
         self._data += data
         head, end, _ = self._data.partition(b"\r\n\r\n")
-        return Step(State.ACCEPTED, peer=_ANYBODY if end else None, rest=head)
+        return Step(State.ACCEPTED, peer=_ANONYMOUS_PEER if end else None, rest=head)
 
     def handle_end(self) -> Step:
         return Step(State.REFUSED, error=ProtocolError("the client disconnected before completing its request"))

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from mrcore.executors.coordinator.coordinator import Coordinator
     from mrcore.net.event_loop import EventLoop
 
-ANSWER_S = 5.0
+PROBE_TIMEOUT_S = 5.0
 """How long a worker may take to answer at one of its addresses."""
 
 
@@ -36,7 +36,7 @@ class PortChecks:
         self._loop = loop
         self._tls = dialler_context()
         self._reached: dict[str, tuple[str, ...]] = {}  # each worker's addresses, if one of them responded
-        self._doubted: set[tuple[str, ...]] = set()  # addresses that are being checked again
+        self._rechecking: set[tuple[str, ...]] = set()  # addresses that are being checked again
 
     def check(self, worker: str, addresses: tuple[str, ...], then: Callable[[str], None]) -> None:
         """Probes a worker's addresses, and calls ``then`` with "" if one is reachable, or else with an error message.
@@ -51,7 +51,7 @@ class PortChecks:
             reasons = []
             for address in addresses:
                 if not (reason := why_unreachable(address, self._tls)):
-                    self._loop.soon(lambda: self._note(worker, addresses, then))
+                    self._loop.soon(lambda: self._mark_reachable(worker, addresses, then))
                     return
                 reasons.append(f"{address}: {reason}")
             remedy = "open that port, or name another address with --advertise"
@@ -62,15 +62,15 @@ class PortChecks:
         except RuntimeError as error:  # too many threads
             then(f"the coordinator cannot check whether this worker's data port is reachable: {error}")
 
-    def doubt(self, coordinator: Coordinator, output: AttemptId, reason: LossReason) -> None:
+    def verify_unreachable(self, coordinator: Coordinator, output: AttemptId, reason: LossReason) -> None:
         """Probes the worker of an output that a reader could not reach, and confirms the loss if that fails too."""
         location = coordinator.output(output) if reason is LossReason.UNREACHABLE else None
-        if location is None or not location.addresses or location.addresses in self._doubted:
+        if location is None or not location.addresses or location.addresses in self._rechecking:
             return
         addresses = location.addresses
 
         def report(is_unreachable: bool) -> None:
-            self._doubted.remove(addresses)
+            self._rechecking.remove(addresses)
             if is_unreachable:
                 coordinator.report_lost(output, reason, time.monotonic_ns(), is_sure=True)
 
@@ -80,9 +80,9 @@ class PortChecks:
 
         with contextlib.suppress(RuntimeError):  # too many threads; other readers will report it again
             threading.Thread(target=run, name="mrcore-port-check", daemon=True).start()
-            self._doubted.add(addresses)
+            self._rechecking.add(addresses)
 
-    def _note(self, worker: str, addresses: tuple[str, ...], then: Callable[[str], None]) -> None:
+    def _mark_reachable(self, worker: str, addresses: tuple[str, ...], then: Callable[[str], None]) -> None:
         self._reached[worker] = addresses
         then("")
 
@@ -92,7 +92,7 @@ def why_unreachable(address: str, tls: ssl.SSLContext) -> str:
     timed_out = False
     try:
         with FetchConnection(address, "", bytes(KEY_BYTES), tls) as connection:
-            alarm = threading.Timer(ANSWER_S, connection.interrupt)
+            alarm = threading.Timer(PROBE_TIMEOUT_S, connection.interrupt)
             try:
                 alarm.start()
                 connection.dial()

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from mrcore.distributed.coordinator.blob_copies import BlobCopies
     from mrcore.distributed.coordinator.server import ServerOptions
-    from mrcore.net.greeting import Known
+    from mrcore.net.greeting import AuthenticatedConnection
 
 D = TypeVar("D")
 CLOSE_S = 10.0
@@ -66,7 +66,7 @@ class ReplicatedCoordinator(abc.ABC, Generic[D]):
             self.addresses = self._listener.addresses
 
     @abc.abstractmethod
-    def _admit(self, known: Known) -> None:
+    def _admit(self, known: AuthenticatedConnection) -> None:
         """Handles an authenticated incoming connection."""
 
     @abc.abstractmethod

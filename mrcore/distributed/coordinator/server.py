@@ -57,7 +57,7 @@ if TYPE_CHECKING:
     from mrcore.distributed.driver.submissions import Submission
     from mrcore.executors.coordinator.coordinator import Batch
     from mrcore.net.addresses import Address
-    from mrcore.net.greeting import Known
+    from mrcore.net.greeting import AuthenticatedConnection
     from mrcore.net.tokens import TokenSource
 
 TICK_S = 0.25
@@ -106,7 +106,7 @@ class ClusterServer:
         addresses: the listening addresses.
         backend: the backend in use.
         blobs: the blob store for all jobs.
-        ends: the latest connection of each worker, by worker name.
+        worker_connections: the latest connection of each worker, by worker name.
         public_host: the address at which other machines reach this one, or empty until one has connected.
         refusals: the time and reason of each worker's latest refusal.
         finished: for each step not yet submitted, the attempts that count as committed when it starts.
@@ -129,7 +129,7 @@ class ClusterServer:
         self.clock = machine.clock
         self._task_source = machine.tasks
         self.driver_sessions: dict[str, DriverSession] = {}
-        self.snapshots = StepSnapshots(self.tell)
+        self.snapshots = StepSnapshots(self.notify_driver)
         self.metrics = ClusterMetrics(self)
         self._leaving: dict[str, None] = {}  # jobs whose change of detached state is not durable yet
         self._next_tick = 0.0
@@ -139,7 +139,7 @@ class ClusterServer:
         self.loop = machine.loop
         self.loop.on_round = self.metrics.times.on_round
         self.ports = machine.ports
-        self.ends = dict[str, WorkerEnd]()
+        self.worker_connections = dict[str, WorkerEnd]()
         self.public_host = ""
         self.refusals: dict[str, tuple[float, str]] = {}
         self.finished: dict[str, list[AttemptCommitted]] = {}
@@ -156,18 +156,18 @@ class ClusterServer:
             raise
         self._ledger = self.coordinator.scheduler.ledger
         self.questions = InputQuestions(self.coordinator)
-        self.datasets = DatasetCatalog(self.coordinator, self.ends, secret, self._note, self.time)
+        self.datasets = DatasetCatalog(self.coordinator, self.worker_connections, secret, self._note, self.time)
         self._waits = StepWaits(
             self.coordinator.scheduler.why_waiting,
-            lambda step, reason: self.tell(step, driver_wire.JobWaits(step, clipped(reason, TEXT_MAX))),
+            lambda step, reason: self.notify_driver(step, driver_wire.JobWaits(step, clipped(reason, TEXT_MAX))),
         )
         for job in self._ledger.jobs.values():
             if not job.outcome:
-                self._keep_blobs(job.name, job.payload)
+                self._pin_blobs(job.name, job.payload)
                 # The job's driver may have died together with the previous coordinator.
                 driver_session = self.driver_session(job_of_step(job.name))
-                driver_session.is_kept = driver_session.job in self._ledger.waiting
-        self._journal = machine.open_journal(self.loop, self.coordinator.write, self._go_on)
+                driver_session.is_detached = driver_session.job in self._ledger.waiting
+        self._journal = machine.open_journal(self.loop, self.coordinator.write, self._on_batch_written)
         self.addresses: tuple[str, ...] = ()
         with self.loop.holding():  # a peer may connect before the constructor is done
             self.members = ClusterMembers(self, options.folder, options.tokens, secret, options.advertised)
@@ -175,7 +175,7 @@ class ClusterServer:
             self.addresses = backend.addresses
         self.loop.soon(lambda: self.loop.add(self))
 
-    def _keep_blobs(self, step: str, payload: bytes) -> None:
+    def _pin_blobs(self, step: str, payload: bytes) -> None:
         self.blobs.pin(step, names_of(payload))
 
     @property
@@ -183,20 +183,20 @@ class ClusterServer:
         """Whether the coordinator is running."""
         return self.loop.is_alive and not self._is_over
 
-    def tell_metrics(self, told: Callable[[str], None]) -> None:
+    def request_metrics(self, told: Callable[[str], None]) -> None:
         """Passes the metrics in Prometheus text format to the callback. Safe to call from any thread."""
         self.loop.soon(lambda: told(self.metrics.text()))
 
     # ---- connections ----------------------------------------------------------------------------
 
-    def admit(self, known: Known) -> None:
+    def admit(self, known: AuthenticatedConnection) -> None:
         """Starts handling an authenticated connection from a worker or driver."""
         if not self.public_host and (public_host := public_host_of(known.connection)):
             self.public_host = public_host
-            for worker in list(self.ends.values()):
+            for worker in list(self.worker_connections.values()):
                 worker.refuse_loopback()
         handler = WorkerEnd(self, known) if known.peer.role is Role.WORKER else DriverEnd(self, known)
-        self.loop.watch(known.connection.fd, select.POLLIN, handler.stir)
+        self.loop.watch(known.connection.fd, select.POLLIN, handler.handle_poll_events)
         if known.rest:
             handler.take(known.rest)
 
@@ -212,7 +212,7 @@ class ClusterServer:
             self.coordinator.keep(DriverLeft(job, is_detached))
             self._leaving[job] = None
 
-    def driver_left(self, job: str) -> None:
+    def on_detach_durable(self, job: str) -> None:
         """Records that a change to a job's detached state has become durable."""
         self._leaving.pop(job, None)
 
@@ -241,7 +241,7 @@ class ClusterServer:
         now_ns = self.time.monotonic_ns()
         self.coordinator.submit(step, submission.stages, submission.options, payload, now_ns, finished)
         if is_known:
-            self.snapshots.want(step)
+            self.snapshots.request_snapshot(step)
             self._waits.forget(step)
 
     def steps_of(self, job: str) -> dict[str, bool]:
@@ -265,7 +265,7 @@ class ClusterServer:
         for step in self.steps_of(job):
             self.end_step(step)
 
-    def is_quiet(self, job: str) -> bool:
+    def can_driver_leave(self, job: str) -> bool:
         """Returns whether a driver may leave its job now.
 
         The job's detached state must be durable, and unless the job is detached, none of its attempts may be running.
@@ -294,16 +294,16 @@ class ClusterServer:
         """Unpins the blobs of a step that has ended, and reports the outcome to its driver."""
         self.blobs.unpin(job)
         self._task_source.forget(job)
-        self.tell(job, driver_wire.StepEnded(job, outcome, clipped(error, TEXT_MAX), attempt))
+        self.notify_driver(job, driver_wire.StepEnded(job, outcome, clipped(error, TEXT_MAX), attempt))
 
     def interrupt_job(self, job: str, error: str, attempt: AttemptId) -> None:
         """Notifies the driver that no worker can continue its step."""
-        self.tell(job, driver_wire.StepEnded(job, driver_wire.INTERRUPTED, clipped(error, TEXT_MAX), attempt))
+        self.notify_driver(job, driver_wire.StepEnded(job, driver_wire.INTERRUPTED, clipped(error, TEXT_MAX), attempt))
 
-    def tell(self, step: str, message: driver_wire.ToDriver) -> None:
+    def notify_driver(self, step: str, message: driver_wire.ToDriver) -> None:
         """Queues a message for the driver of a step, if its job has a session."""
         if (driver_session := self.driver_sessions.get(job_of_step(step))) is not None:
-            driver_session.say(message)
+            driver_session.queue_message(message)
 
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------
 
@@ -311,7 +311,7 @@ class ClusterServer:
     def timeout_s(self) -> float:
         """The number of seconds until :meth:`work` must run again."""
         now_ns = self.time.monotonic_ns()
-        quiet_s = self.coordinator.scheduler.quiet_s(now_ns, TICK_S)
+        quiet_s = self.coordinator.scheduler.next_retry_delay_s(now_ns, TICK_S)
         if self.coordinator.has_work and not self._journal.is_writing:  # results are held back for a group commit
             return max(0.0, min(quiet_s, (self._written_ns + self._linger_ns - now_ns) / 1e9))
         return quiet_s
@@ -325,34 +325,34 @@ class ClusterServer:
             self.coordinator.tick(now_ns)
             if self._has_members:
                 with contained(self, "the periodic membership check", lambda: None):
-                    self.members.look()
+                    self.members.sync_workers()
             with contained(self, "the periodic dataset check", lambda: None):
-                self.datasets.look()
-            self._clocks.look(clocks_of(self), now_ns)
+                self.datasets.run_maintenance()
+            self._clocks.check_clocks(clocks_of(self), now_ns)
             for driver_session in list(self.driver_sessions.values()):
-                with contained(self, f"job {driver_session.job}", functools.partial(self._give_up, driver_session)):
-                    self._look_after(driver_session, now)
-            self._waits.look([name for name, step in self._ledger.jobs.items() if not step.outcome], now)
-        elif not self.coordinator.scheduler.quiet_s(now_ns, TICK_S):
+                with contained(self, f"job {driver_session.job}", functools.partial(self._remove_job, driver_session)):
+                    self._tick_driver_session(driver_session, now)
+            self._waits.check_steps([name for name, step in self._ledger.jobs.items() if not step.outcome], now)
+        elif not self.coordinator.scheduler.next_retry_delay_s(now_ns, TICK_S):
             self.coordinator.tick(now_ns)
         self._flush(now_ns)
         for driver_session in list(self.driver_sessions.values()):
             if driver_session.is_leaving:
-                with contained(self, f"job {driver_session.job}", functools.partial(self._give_up, driver_session)):
-                    driver_session.look_for_news()
+                with contained(self, f"job {driver_session.job}", functools.partial(self._remove_job, driver_session)):
+                    driver_session.send_deferred_replies()
             driver_session.flush()
 
-    def _look_after(self, driver_session: DriverSession, now: float) -> None:
+    def _tick_driver_session(self, driver_session: DriverSession, now: float) -> None:
         """Sends a session's deferred replies, and removes its job if the driver has ended it or timed out."""
-        driver_session.look_for_news()
-        if driver_session.is_connected or driver_session.is_kept:
+        driver_session.send_deferred_replies()
+        if driver_session.is_connected or driver_session.is_detached:
             return
-        if driver_session.is_over or now - driver_session.seen > DRIVER_TIMEOUT_S:
+        if driver_session.is_over or now - driver_session.last_seen > DRIVER_TIMEOUT_S:
             if not driver_session.is_over:
                 self._note(f"stopping job {driver_session.job}: its driver has been gone for {DRIVER_TIMEOUT_S:g} s")
-            self._give_up(driver_session)
+            self._remove_job(driver_session)
 
-    def _give_up(self, driver_session: DriverSession) -> None:
+    def _remove_job(self, driver_session: DriverSession) -> None:
         """Ends a job's steps and closes its session. A driver that was connected finds out when it reconnects."""
         self.end_steps(driver_session.job)
         self.driver_sessions.pop(driver_session.job, None)
@@ -361,29 +361,29 @@ class ClusterServer:
 
     def _flush(self, now_ns: int) -> None:
         """Starts writing the next batch of records, and executes batches without records immediately."""
-        self.coordinator.hasten(now_ns)
+        self.coordinator.start_early_attempts(now_ns)
         while not self._journal.is_writing and (batch := self._take_batch(now_ns)) is not None:
-            self.snapshots.take(self._ledger)
+            self.snapshots.capture(self._ledger)
             if batch.records:
                 self._written_ns = now_ns
                 self._journal.write(batch)
             else:
-                self._carry_out(batch)
+                self._execute_batch(batch)
         if not (self._journal.is_writing or self.coordinator.has_work):
-            self.snapshots.take(self._ledger)
-            self.snapshots.show()
+            self.snapshots.capture(self._ledger)
+            self.snapshots.send_captured()
 
-    def _carry_out(self, batch: Batch) -> None:
+    def _execute_batch(self, batch: Batch) -> None:
         """Executes the actions of a durable batch, and sends the step snapshots that waited for it."""
         self.coordinator.carry_out(batch, self.time.monotonic_ns())
-        self.snapshots.show()
+        self.snapshots.send_captured()
 
     def _take_batch(self, now_ns: int) -> Batch | None:
         """Returns the next batch, or None if there is none or it can wait for a group commit."""
         may_linger = now_ns < self._written_ns + self._linger_ns and not self.snapshots.are_wanted
         return None if may_linger and self.coordinator.can_linger else self.coordinator.take()
 
-    def _go_on(self, batch: Batch, error: Exception | None) -> None:
+    def _on_batch_written(self, batch: Batch, error: Exception | None) -> None:
         """Executes a batch once it is durable, or stops the coordinator if the write failed."""
         if isinstance(error, DeposedError) or self._is_over:
             self._is_over = True  # another coordinator leads, and this server's owner will close it
@@ -391,7 +391,7 @@ class ClusterServer:
         if error is not None:
             raise error
         self.metrics.times.on_sync(self._journal.took_ns)
-        self._carry_out(batch)
+        self._execute_batch(batch)
 
     def leave(self, error: BaseException | None) -> None:
         """Marks the coordinator as stopped when its loop ends, and logs the error, if any."""

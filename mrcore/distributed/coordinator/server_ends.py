@@ -33,18 +33,18 @@ if TYPE_CHECKING:
     from mrcore.distributed.coordinator.machine import Time
     from mrcore.distributed.coordinator.server import ClusterServer
     from mrcore.executors.coordinator.session import Session
-    from mrcore.net.greeting import Known, PeerConnection
+    from mrcore.net.greeting import AuthenticatedConnection, PeerConnection
     from mrcore.wire.blob_messages import AskPiece
 
 
-TWIN_S = 4.0
+WORKER_ALIVE_S = 4.0
 """A worker counts as alive if it sent data within this time. Workers send a heartbeat every two seconds."""
 ROUND_S = 0.02
 """The time limit for reading from one peer per loop iteration. It is enough to drain a well-behaved peer."""
 _PIECE_BYTES = 4 << 10  # bytes read from a worker between clock checks, which may be 200 messages
 WAITING_BYTES = 8 << 20
 """A worker is sent no more blob pieces while this many bytes are queued for it. A request is only 100 bytes."""
-ASKS_MAX = 64
+PIECE_REQUESTS_MAX = 64
 """The limit on a worker's unanswered piece requests. A well-behaved worker requests a few at a time."""
 
 
@@ -56,22 +56,22 @@ class WorkerEnd:
         host: the host name that the worker reported.
     """
 
-    def __init__(self, server: ClusterServer, authenticated: Known) -> None:
+    def __init__(self, server: ClusterServer, authenticated: AuthenticatedConnection) -> None:
         self._server = server
         self._connection = authenticated.connection
         self._session: Session = server.coordinator.admit(authenticated.connection, authenticated.peer)
         self._unread: bytes | None = b""  # bytes buffered during the admission check; None after it
         self._is_checked = False  # whether the admission check has started
         self._frames = StampedFrames(server.clock, wire.FROM_WORKER_BYTES_MAX)
-        self._heard = 0.0
-        self._asks: collections.deque[AskPiece] = collections.deque()  # unanswered piece requests
+        self._last_received = 0.0
+        self._piece_requests: collections.deque[AskPiece] = collections.deque()  # unanswered piece requests
         self.addresses: tuple[str, ...] = ()
         self.host = ""
 
     @property
     def is_alive(self) -> bool:
         """Whether the connection is open and the worker has sent data recently."""
-        return self._session.open and self._server.time.monotonic() - self._heard < TWIN_S
+        return self._session.open and self._server.time.monotonic() - self._last_received < WORKER_ALIVE_S
 
     @property
     def stamp(self) -> int:
@@ -83,14 +83,16 @@ class WorkerEnd:
         """How far the worker's clock is ahead of the coordinator's."""
         return self._session.offset
 
-    def stir(self, mask: int) -> None:
+    def handle_poll_events(self, mask: int) -> None:
         """Handles events of poll(2)."""
         if mask & select.POLLOUT:
-            self._connection.go_on()
-        if self._asks:
+            self._connection.on_writable()
+        if self._piece_requests:
             with self._contained():
-                self._give()
-        for data in _heard(self._connection, self._server.time, _PIECE_BYTES) if mask & ~select.POLLOUT else ():
+                self._send_pieces()
+        for data in (
+            _read_available(self._connection, self._server.time, _PIECE_BYTES) if mask & ~select.POLLOUT else ()
+        ):
             if not self._session.open:
                 return
             if data:
@@ -102,14 +104,14 @@ class WorkerEnd:
     def take(self, data: bytes) -> None:
         """Passes bytes from the worker to the coordinator, or buffers them until the worker is admitted."""
         with self._contained():
-            self._heard = self._server.time.monotonic()
+            self._last_received = self._server.time.monotonic()
             if self._unread is None:
                 self._server.coordinator.receive(self._session, data, self._server.time.monotonic_ns())
             else:
-                self._wait(data)
+                self._buffer_until_admitted(data)
 
     def _contained(self) -> contextlib.AbstractContextManager[None]:
-        return contained(self._server, f"the connection of worker {self._session.worker}", self._leave)
+        return contained(self._server, f"the connection of worker {self._session.worker}", self._close_as_broken)
 
     def ask(self, message: AskPiece) -> None:
         """Queues a request for a blob piece, which is answered once the send buffer has drained enough.
@@ -117,22 +119,22 @@ class WorkerEnd:
         Raises:
             ProtocolError: the worker keeps requesting pieces without reading them.
         """
-        self._asks.append(message)
-        if len(self._asks) > ASKS_MAX:
+        self._piece_requests.append(message)
+        if len(self._piece_requests) > PIECE_REQUESTS_MAX:
             raise ProtocolError("the worker requests file chunks faster than it reads them")
-        self._give()
+        self._send_pieces()
 
-    def _give(self) -> None:
+    def _send_pieces(self) -> None:
         """Answers queued piece requests until the send buffer is full."""
-        while self._asks and self._connection.waiting < WAITING_BYTES:
-            piece = piece_of(self._server.blobs, self._asks.popleft())
+        while self._piece_requests and self._connection.waiting < WAITING_BYTES:
+            piece = piece_of(self._server.blobs, self._piece_requests.popleft())
             self._server.coordinator.say(self._session.worker, piece)
 
-    def _leave(self) -> None:
+    def _close_as_broken(self) -> None:
         """Closes the connection as if it had broken, because the worker may be healthy and reconnect."""
         self._server.coordinator.close(self._session, self._server.time.monotonic_ns(), is_broken=True)
 
-    def _wait(self, data: bytes) -> None:
+    def _buffer_until_admitted(self, data: bytes) -> None:
         """Buffers bytes from a worker that is not admitted yet, and starts the check when it registers.
 
         Raises:
@@ -151,15 +153,15 @@ class WorkerEnd:
             self.addresses = message.addresses
             self.host = message.host
             self._is_checked = True
-            self._check()
+            self._check_admission()
             return
 
-    def _check(self) -> None:
+    def _check_admission(self) -> None:
         """Starts the port check, unless the worker has a loopback address or the name of another live worker.
 
         Two workers have the same name if one uses a copy of the other's directory.
         """
-        existing = self._server.ends.get(self._session.worker)
+        existing = self._server.worker_connections.get(self._session.worker)
         if existing is not None and existing.is_alive and existing.addresses != self.addresses:
             where = f" at {existing.addresses[0]}" if existing.addresses else ""
             self._admit(f"a worker{where} has the same name: name a directory with --dir that is no copy")
@@ -177,7 +179,7 @@ class WorkerEnd:
         """Completes the admission check: registers the worker if the reason is empty, and refuses it otherwise."""
         with self._contained():
             if self._unread is not None and self._session.open and not self.refuse_loopback():
-                self._answer(self._unread, refusal_reason)
+                self._register_or_refuse(self._unread, refusal_reason)
 
     def _refuse(self, refusal: Refusal) -> None:
         self._unread = None
@@ -187,14 +189,14 @@ class WorkerEnd:
             self._connection.send(self._frames.encode(wire.FROM_COORDINATOR.encode(goodbye)))
         self._server.coordinator.close(self._session, self._server.time.monotonic_ns())
 
-    def _answer(self, data: bytes, refusal_reason: str) -> None:
+    def _register_or_refuse(self, data: bytes, refusal_reason: str) -> None:
         """Refuses the worker if there is a reason. Otherwise registers it, and processes its buffered bytes."""
         now_ns = self._server.time.monotonic_ns()
         self._unread = None
         if refusal_reason:
             self._refuse(Refusal(refusal_reason))
         else:
-            ends = self._server.ends
+            ends = self._server.worker_connections
             # Drop closed connections, which would otherwise accumulate as workers come and go.
             for name in [name for name, end in ends.items() if not end._session.open]:
                 del ends[name]
@@ -203,7 +205,7 @@ class WorkerEnd:
             self._server.coordinator.receive(self._session, data, now_ns)
 
 
-def _heard(connection: PeerConnection, time: Time, size_max: int = RECEIVE_BYTES) -> Iterator[bytes]:
+def _read_available(connection: PeerConnection, time: Time, size_max: int = RECEIVE_BYTES) -> Iterator[bytes]:
     """Yields received bytes until none are available or :data:`ROUND_S` has passed. Empty bytes mean EOF."""
     deadline = time.monotonic() + ROUND_S
     while (data := connection.receive(size_max)) is not None:
@@ -215,18 +217,18 @@ def _heard(connection: PeerConnection, time: Time, size_max: int = RECEIVE_BYTES
 class DriverEnd:
     """The coordinator's end of a driver's connection."""
 
-    def __init__(self, server: ClusterServer, authenticated: Known) -> None:
+    def __init__(self, server: ClusterServer, authenticated: AuthenticatedConnection) -> None:
         self._server = server
         self._connection = authenticated.connection
-        self._who = authenticated.peer.identity
+        self._identity = authenticated.peer.identity
         self._frames = StampedFrames(server.clock, FROM_DRIVER_BYTES_MAX)
         self._driver_session: DriverSession | None = None
 
-    def stir(self, mask: int) -> None:
+    def handle_poll_events(self, mask: int) -> None:
         """Handles events of poll(2)."""
         if mask & select.POLLOUT:
-            self._connection.go_on()
-        for data in _heard(self._connection, self._server.time) if mask & ~select.POLLOUT else ():
+            self._connection.on_writable()
+        for data in _read_available(self._connection, self._server.time) if mask & ~select.POLLOUT else ():
             if data:
                 self.take(data)
             else:
@@ -234,14 +236,14 @@ class DriverEnd:
 
     def take(self, data: bytes) -> None:
         """Handles bytes from the driver, and closes the connection on an error."""
-        with contained(self._server, f"the connection of driver {self._who}", self._end):
+        with contained(self._server, f"the connection of driver {self._identity}", self._end):
             try:
-                self._take(data)
+                self._forward_to_session(data)
             except (AuthenticationError, ProtocolError) as error:
-                self._server.note(f"refused driver {self._who}: {clipped(str(error), TEXT_MAX)}")
+                self._server.note(f"refused driver {self._identity}: {clipped(str(error), TEXT_MAX)}")
                 self._end()
 
-    def _take(self, data: bytes) -> None:
+    def _forward_to_session(self, data: bytes) -> None:
         """Passes bytes to the job's session. The first message names the job and opens the session."""
         if self._driver_session is None:
             for payload in self._frames.feed(data):
@@ -261,5 +263,5 @@ class DriverEnd:
 
     def _end(self) -> None:
         if self._driver_session is not None:
-            self._driver_session.leave(self._connection)
+            self._driver_session.on_disconnected(self._connection)
         self._connection.abort()

@@ -45,7 +45,7 @@ class StateFolder:
         self._lock = _lock_state(folder, log)
         self._clock_file = ClockFile(os.path.join(folder, b"clock"))
         process_clock().keep(self._clock_file, note)
-        self.blobs = BlobStore(own_folder(folder, b"blobs"), BLOB_BYTES_MAX)
+        self.blobs = BlobStore(ensure_state_subdirectory(folder, b"blobs"), BLOB_BYTES_MAX)
 
     def release(self) -> None:
         """Unlocks the directory, so that another coordinator can use it."""
@@ -55,7 +55,7 @@ class StateFolder:
 
 def _lock_state(folder: bytes, log: bytes) -> int:
     """Checks a state directory's kind of log, locks the directory, and returns the lock's file descriptor."""
-    existing_log = _log_in(folder) or log
+    existing_log = _detect_log_kind(folder) or log
     if existing_log != log and (existing_log, log) != (FILE, RAFT):  # a standalone coordinator can start a Raft group
         option = f"--log {'file' if existing_log == FILE else existing_log.decode()}"
         remedy = f"start it with {option}, or name another directory with --state"
@@ -67,13 +67,13 @@ def _lock_state(folder: bytes, log: bytes) -> int:
     return lock
 
 
-def _log_in(folder: bytes) -> bytes:
+def _detect_log_kind(folder: bytes) -> bytes:
     """Returns the kind of log that a state directory has or once had, or empty bytes for none."""
     kinds = (log for log, names in _MARKS.items() for name in names if os.path.lexists(os.path.join(folder, name)))
     return next(kinds, b"")
 
 
-def own_folder(state: bytes, name: bytes) -> bytes:
+def ensure_state_subdirectory(state: bytes, name: bytes) -> bytes:
     """Returns the path of a subdirectory of the state directory, creating it if necessary."""
     path = os.path.join(state, name)
     with writing(path):
@@ -81,7 +81,7 @@ def own_folder(state: bytes, name: bytes) -> bytes:
     return path
 
 
-def own_secret(folder: bytes) -> bytes:
+def load_or_create_secret(folder: bytes) -> bytes:
     """Returns the secret stored in a state directory, generating it on first use."""
     path = os.path.join(folder, b"secret")
     if not os.path.exists(path):

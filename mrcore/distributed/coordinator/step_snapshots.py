@@ -34,20 +34,23 @@ class StepSnapshots:
         """Whether a requested snapshot has not been captured yet."""
         return bool(self._wanted)
 
-    def want(self, step: str) -> None:
+    def request_snapshot(self, step: str) -> None:
         """Schedules a snapshot of the step for its driver."""
         self._wanted[step] = None
 
-    def have(self, step: str) -> bool:
+    def is_snapshot_pending(self, step: str) -> bool:
         """Returns whether a snapshot of the step is pending. If so, it includes every record that is durable now."""
         return step in self._wanted or step in self._taken
 
-    def take(self, ledger: Ledger) -> None:
-        """Captures the requested snapshots. The ledger's state must be durable before the next :meth:`show`."""
+    def capture(self, ledger: Ledger) -> None:
+        """Captures the requested snapshots.
+
+        The ledger's state must be durable before the next :meth:`send_captured`.
+        """
         self._taken |= {step: encode_ledger(ledger, step) for step in self._wanted}
         self._wanted.clear()
 
-    def show(self) -> None:
+    def send_captured(self) -> None:
         """Sends the captured snapshots to their drivers."""
         snapshots = self._taken
         self._taken = {}

@@ -1,6 +1,6 @@
 """Detects steps that no worker can run, so that their drivers can explain the stall to the user.
 
-A driver is notified once its step has waited for :data:`PATIENCE_S`, and again only when the reason changes.
+A driver is notified once its step has waited for :data:`STALL_REPORT_DELAY_S`, and again only when the reason changes.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-PATIENCE_S = 5.0
-LOOK_S = 1.0
+STALL_REPORT_DELAY_S = 5.0
+STALL_CHECK_INTERVAL_S = 1.0
 
 
 class _Wait(NamedTuple):
@@ -31,29 +31,29 @@ class StepWaits:
     """
 
     def __init__(self, wait_reason: Callable[[str], str], report: Callable[[str, str], None]) -> None:
-        self._why = wait_reason
-        self._tell = report
+        self._waiting_reason = wait_reason
+        self._report = report
         self._waits: dict[str, _Wait] = {}
-        self._next_look = 0.0
+        self._next_check = 0.0
 
-    def look(self, steps: Iterable[str], now: float) -> None:
+    def check_steps(self, steps: Iterable[str], now: float) -> None:
         """Checks the given running steps for stalls, at most once a second."""
-        if now >= self._next_look:
-            self._next_look = now + LOOK_S
+        if now >= self._next_check:
+            self._next_check = now + STALL_CHECK_INTERVAL_S
             previous_waits = self._waits
             self._waits = {}
             for step in steps:
-                self._look_at(step, previous_waits.get(step) or _Wait(now, ""), now)
+                self._check_step(step, previous_waits.get(step) or _Wait(now, ""), now)
 
     def forget(self, step: str) -> None:
         """Resets the tracking of a step, because a new driver may have resubmitted it."""
         self._waits.pop(step, None)
 
-    def _look_at(self, step: str, wait: _Wait, now: float) -> None:
+    def _check_step(self, step: str, wait: _Wait, now: float) -> None:
         """Notifies the driver if the step has resumed, or has waited long enough for an unreported reason."""
-        reason = self._why(step)
-        if reason != wait.told and (not reason or now - wait.since >= PATIENCE_S):
-            self._tell(step, reason)
+        reason = self._waiting_reason(step)
+        if reason != wait.told and (not reason or now - wait.since >= STALL_REPORT_DELAY_S):
+            self._report(step, reason)
             wait = wait._replace(told=reason)
         if reason:
             self._waits[step] = wait

@@ -61,14 +61,14 @@ class ForeignCluster:
     ) -> None:
         pool.outlives_driver = handover is not None
         self._handover = handover
-        self._is_kept = is_kept
+        self._is_resumable_after = is_kept
         self._pool = pool
         self._tmp = tmp
         self._stack = contextlib.ExitStack()
         self._ready: queue.SimpleQueue[MrcoreError | None] = queue.SimpleQueue()
         self._error: MrcoreError | None = None
         self.notes: list[str] = []
-        self._told = 0  # the number of notes already shown
+        self._shown_count = 0  # the number of notes already shown
         self._driver: Driver
         self._is_over = False
         self._cancel: Callable[[], object] = lambda: None
@@ -106,7 +106,7 @@ class ForeignCluster:
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
         # The run that fenced this one may not have reached the nodes yet, so keep the workers for it.
         is_fenced = isinstance(error, MrcoreError) and error._is_fenced
-        if kind is None or not (is_fenced or self._is_kept(kind)):
+        if kind is None or not (is_fenced or self._is_resumable_after(kind)):
             self._driver.is_final.set()
         self._stack.close()
 
@@ -124,8 +124,8 @@ class ForeignCluster:
 
     def take_notes(self) -> list[str]:
         """Returns the notes that were added since the last call."""
-        new_notes = self.notes[self._told :]
-        self._told += len(new_notes)
+        new_notes = self.notes[self._shown_count :]
+        self._shown_count += len(new_notes)
         return new_notes
 
     def _note(self, text: str) -> None:
@@ -160,7 +160,7 @@ class ForeignCluster:
         try:
             await nodes.begin()
             self._ready.put(None)
-            await nodes.look_after()
+            await nodes.supervise()
         finally:
             await nodes.close()
 

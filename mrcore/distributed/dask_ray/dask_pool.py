@@ -28,13 +28,13 @@ if TYPE_CHECKING:
     from distributed import Worker
 
 CONNECT_S = 10
-_SPARE_S = 70  # added to Dask's timeout, so that the job's own timeout and message come first
-_STAY_LOOK_S = 0.2
+_TIMEOUT_MARGIN_S = 70  # added to Dask's timeout, so that the job's own timeout and message come first
+_KEEPALIVE_POLL_S = 0.2
 # Raises ImportError where mrcore is missing. An mrcore function would instead fail to unpickle, with a bare Exception.
 _IMPORT_CHECK = pkgutil.resolve_name, "mrcore:__name__"
 
 
-def _add_end(worker: Worker, job: str) -> Any:
+def _install_plugin(worker: Worker, job: str) -> Any:
     """Installs the job's :class:`NodeEnd` as a plugin of a Dask worker, which stops it when the worker closes."""
     from distributed import WorkerPlugin
 
@@ -56,12 +56,12 @@ async def _call(job: str, method: str, *arguments: object, dask_worker: Worker) 
     if job not in dask_worker.plugins:
         if method != "start":
             raise ConnectionError("mrcore's worker has exited")
-        await _add_end(dask_worker, job)
+        await _install_plugin(dask_worker, job)
     result: bytes = await getattr(dask_worker.plugins[job].end, method)(*arguments)
     return result
 
 
-def _stay(job: str) -> None:
+def _prevent_retirement(job: str) -> None:
     """Runs as a Dask task, without a slot, for as long as this Dask worker hosts the job's mrcore worker.
 
     An adaptive cluster retires workers that have no tasks, and does not know that the mrcore worker holds outputs.
@@ -71,7 +71,7 @@ def _stay(job: str) -> None:
     worker = get_worker()
     secede()
     while job in worker.plugins and worker.status not in (Status.closing, Status.closed):
-        time.sleep(_STAY_LOOK_S)
+        time.sleep(_KEEPALIVE_POLL_S)
 
 
 class DaskPool:
@@ -96,8 +96,8 @@ class DaskPool:
         self._security = self._current_security() if client is None else client.security
         self._job = f"mrcore-{uuid.uuid4().hex}"
         self._client: Any = None
-        self._stays: dict[str, Any] = {}  # the future of each node's ``_stay`` task
-        self._waiting: list[Any] = []  # placeholder futures for tasks that have no slot
+        self._keepalive_futures: dict[str, Any] = {}  # the future of each node's ``_prevent_retirement`` task
+        self._placeholders: list[Any] = []  # placeholder futures for tasks that have no slot
         self._numbers = itertools.count()
 
     def _current_security(self) -> Any:
@@ -119,7 +119,8 @@ class DaskPool:
             self._client = self._dask.Client(
                 self._address,
                 asynchronous=True,
-                timeout=worker_wait_s() + _SPARE_S,  # also applies to later connections, which must survive a pause
+                # Also applies to later connections, which must survive a pause.
+                timeout=worker_wait_s() + _TIMEOUT_MARGIN_S,
                 name="mrcore",
                 security=self._security,
                 set_as_default=False,  # the program's own computations keep their client
@@ -150,9 +151,11 @@ class DaskPool:
         answers = await self._client.run(_call, self._job, method, *arguments, workers=[node])
         if method == "start":
             key = f"mrcore_outputs-{uuid.uuid4().hex}"
-            self._stays[node] = self._client.submit(_stay, self._job, key=key, workers=[node], pure=False)
+            self._keepalive_futures[node] = self._client.submit(
+                _prevent_retirement, self._job, key=key, workers=[node], pure=False
+            )
         elif method == "stop":
-            self._stays.pop(node, None)
+            self._keepalive_futures.pop(node, None)
         result: bytes = answers[node]
         return result
 
@@ -172,18 +175,18 @@ class DaskPool:
         finally:
             future.release()  # cancels the task without waiting for an unresponsive scheduler
 
-    async def want(self, tasks: int) -> None:
+    async def set_demand(self, tasks: int) -> None:
         """Keeps the given number of unrunnable placeholder tasks in the scheduler, to show demand to an autoscaler.
 
         Their keys have the same prefix as the slot-holding tasks, so Dask expects them to take equally long.
         """
-        for future in self._waiting[tasks:]:
+        for future in self._placeholders[tasks:]:
             future.release()
-        del self._waiting[tasks:]
-        numbers = list(itertools.islice(self._numbers, tasks - len(self._waiting)))
+        del self._placeholders[tasks:]
+        numbers = list(itertools.islice(self._numbers, tasks - len(self._placeholders)))
         if numbers:
             keys = [f"mrcore-{number}-waits-{self._job}" for number in numbers]
-            self._waiting += self._client.map(int, numbers, key=keys, workers=[self._job], pure=False)
+            self._placeholders += self._client.map(int, numbers, key=keys, workers=[self._job], pure=False)
 
     async def close(self) -> None:
         """Closes the connection, which makes the scheduler drop all of the job's tasks."""

@@ -44,10 +44,10 @@ if TYPE_CHECKING:
 
     from mrcore.distributed.worker.coordinator_link import Facts, LinkOwner
     from mrcore.net.event_loop import EventLoop
-    from mrcore.net.greeting import Known, PeerConnection
+    from mrcore.net.greeting import AuthenticatedConnection, PeerConnection
 
 
-_LOOK_S = 0.25
+_POLL_S = 0.25
 
 
 class AgentPlan(msgspec.Struct, frozen=True):
@@ -99,7 +99,9 @@ class Greeting(msgspec.Struct, frozen=True):
 class _DriversPort(Listener):
     """A listener that replaces a worker's dialler, because here the driver connects and reconnects to the worker."""
 
-    def __init__(self, loop: EventLoop, address: Address, folder: bytes, connected: Callable[[Known], None]) -> None:
+    def __init__(
+        self, loop: EventLoop, address: Address, folder: bytes, connected: Callable[[AuthenticatedConnection], None]
+    ) -> None:
         self._connected = connected
         self._last: PeerConnection | None = None
         greeting = coordinator_greeting("driver", TokenSource(os.path.join(folder, b"token")))
@@ -114,16 +116,16 @@ class _DriversPort(Listener):
         )
         self.port = int(self.addresses[0].rpartition(":")[2])
 
-    def _replace_last(self, known: Known) -> None:
+    def _replace_last(self, known: AuthenticatedConnection) -> None:
         if self._last is not None:
             self._last.abort()
         self._last = known.connection
         self._connected(known)
 
-    def turn_to(self, where: str) -> None:
+    def redirect_to(self, where: str) -> None:
         """Does nothing: there is one coordinator."""
 
-    def again(self, least_s: float = 0.0) -> None:
+    def schedule_retry(self, least_s: float = 0.0) -> None:
         """Does nothing, because the port is always listening."""
 
 
@@ -139,21 +141,21 @@ class _EngineEnd:
         self.has_ended = threading.Event()
         self._loop = loop
         self._connection = TcpConnection(link, loop.watch)
-        loop.soon(lambda: loop.watch(self._connection.fd, select.POLLIN, self._stir))
+        loop.soon(lambda: loop.watch(self._connection.fd, select.POLLIN, self._handle_poll_events))
 
-    def say(self, line: str | bytes) -> None:
+    def send_line(self, line: str | bytes) -> None:
         """Sends a line."""
         data = line.encode() if isinstance(line, str) else line
         self._loop.soon(lambda: self._send(data + b"\n"))
 
     def _send(self, data: bytes) -> None:
-        with contextlib.suppress(OSError):  # ``_stir`` detects the closed socket
+        with contextlib.suppress(OSError):  # ``_handle_poll_events`` detects the closed socket
             self._connection.send(data)
 
-    def _stir(self, mask: int) -> None:
+    def _handle_poll_events(self, mask: int) -> None:
         """Flushes pending output, and sets ``has_ended`` at EOF."""
         if mask & select.POLLOUT:
-            self._connection.go_on()
+            self._connection.on_writable()
         if mask & ~select.POLLOUT and self._connection.receive() == b"":
             self._connection.close()
             self.has_ended.set()
@@ -177,11 +179,13 @@ def _start(
     gates = list[SlotGate]()
 
     def make_link(loop: EventLoop, facts: Facts, owner: LinkOwner) -> SlotGate:
-        def dial(connected: Callable[[Known], None], fail: Callable[[MrcoreError], None]) -> _DriversPort:
+        def dial(
+            connected: Callable[[AuthenticatedConnection], None], fail: Callable[[MrcoreError], None]
+        ) -> _DriversPort:
             ports.append(_DriversPort(loop, Address(host, first_port or 0), folder, connected))
             return ports[0]
 
-        gates.append(SlotGate(loop, facts, owner, dial, folder, engine.say, log))
+        gates.append(SlotGate(loop, facts, owner, dial, folder, engine.send_line, log))
         return gates[0]
 
     address = str(Address(plan.host, data_port))
@@ -196,7 +200,7 @@ def _start(
         for step in log.inherited_steps:
             server.serve(step, key_of(log.handover.secret, step), os.fsencode(log.folder))
         greeting = msgspec.structs.replace(greeting, log=str(log.path))
-    engine.say(msgspec.json.encode(greeting))
+    engine.send_line(msgspec.json.encode(greeting))
     return RunningWorker(worker), gates[0]
 
 
@@ -218,7 +222,7 @@ def main(descriptor: int) -> None:
             log = None if plan.handover is None else AttemptLog(work.path, plan.handover)
             worker, gate = _start(plan, work.file("worker"), engine, notes.append, log)
             driver_seen = time.monotonic()
-            while not engine.has_ended.wait(_LOOK_S) and (log is None or log.path.exists()):
+            while not engine.has_ended.wait(_POLL_S) and (log is None or log.path.exists()):
                 if not worker.is_alive:
                     sys.exit(f"mrcore: {notes[0]}")  # the engine logs the stderr of its processes
                 if gate.is_up:
@@ -228,7 +232,9 @@ def main(descriptor: int) -> None:
             worker.close()
             loop.close()  # stop the attempts' processes before their files are deleted
     except MrcoreError as error:
-        engine.say(msgspec.json.encode(Greeting(error=str(error), is_superseded=isinstance(error, SupersededError))))
+        engine.send_line(
+            msgspec.json.encode(Greeting(error=str(error), is_superseded=isinstance(error, SupersededError)))
+        )
         engine.has_ended.wait(plan.silence_s)
 
 

@@ -37,10 +37,10 @@ PIECE_BYTES = 16 << 20
 WAIT_S = 10.0
 """How long a call waits for data before it returns without any."""
 ENDED = b"."
-_MORE_S = 0.005  # a partial piece is returned after this long without new bytes
+_LINGER_S = 0.005  # a partial piece is returned after this long without new bytes
 _RECEIVE_BYTES = 1 << 20
 _STOP_S = 8.0
-_LOOK_S = 0.5
+_POLL_S = 0.5
 _TASK_BYTES_MIN = 16 << 20
 
 
@@ -60,8 +60,8 @@ class NodeEnd:
         self._host = ""
         self._folder = b""
         self._log = Path(os.devnull)
-        self._asking: dict[int, asyncio.Task[bytes | None]] = {}  # the last call of wanted(), by its number
-        self._minding: asyncio.Task[None] | None = None
+        self._last_poll: dict[int, asyncio.Task[bytes | None]] = {}  # the last call of wanted(), by its number
+        self._exit_watcher: asyncio.Task[None] | None = None
         self._streams: dict[int, socket.socket] = {}
 
     async def build(self) -> bytes:
@@ -91,13 +91,13 @@ class NodeEnd:
                 start_new_session=True,  # a Ctrl-C in the engine's terminal must not reach it
             )
         self._link.setblocking(False)
-        self._minding = asyncio.create_task(self._mind(self._process))
+        self._exit_watcher = asyncio.create_task(self._watch_for_exit(self._process))
         resumable = msgspec.json.decode(handover.encode(), type=Handover | None)
         plan = AgentPlan(os.fsdecode(self._tmp), host, slots, memory_bytes, str(tokens), SILENCE_S, KEEP_S, resumable)
         loop = asyncio.get_running_loop()
         await loop.sock_sendall(self._link, msgspec.json.encode(plan) + b"\n")
         greeting = b""
-        while not greeting.endswith(b"\n") and (data := await _received(self._link, WAIT_S)) != b"":
+        while not greeting.endswith(b"\n") and (data := await _receive_with_timeout(self._link, WAIT_S)) != b"":
             greeting += data or b""
         if greeting:
             decoded_greeting = msgspec.json.decode(greeting, type=Greeting)
@@ -117,15 +117,15 @@ class NodeEnd:
         Returns empty bytes after :data:`WAIT_S`, and :data:`ENDED` if the worker has exited. A driver that lost a reply
         can repeat the call with the same ``number`` to get the same reply.
         """
-        if number not in self._asking:
-            self._asking = {number: asyncio.create_task(_received(self._link, WAIT_S))}
-        data = await asyncio.shield(self._asking[number])
+        if number not in self._last_poll:
+            self._last_poll = {number: asyncio.create_task(_receive_with_timeout(self._link, WAIT_S))}
+        data = await asyncio.shield(self._last_poll[number])
         return ENDED if data == b"" else data or b""
 
     async def stop(self) -> bytes:
         """Stops the worker and its attempts, and deletes its files."""
-        if self._minding is not None:
-            self._minding.cancel()
+        if self._exit_watcher is not None:
+            self._exit_watcher.cancel()
         for stream in list(self._streams):
             await self.close_stream(stream)
         process = self._process
@@ -142,16 +142,16 @@ class NodeEnd:
             process.wait()
         if self._folder:  # a killed process leaves its directory behind
             shutil.rmtree(os.path.dirname(self._folder), ignore_errors=True)
-        await asyncio.gather(*self._asking.values(), return_exceptions=True)  # a pending poll still uses the socket
-        self._asking = {}
+        await asyncio.gather(*self._last_poll.values(), return_exceptions=True)  # a pending poll still uses the socket
+        self._last_poll = {}
         self._link.close()
         return b""
 
-    async def _mind(self, process: subprocess.Popen[bytes]) -> None:
+    async def _watch_for_exit(self, process: subprocess.Popen[bytes]) -> None:
         """Waits for the worker to exit on its own and cleans up, since there may be no driver to call :meth:`stop`."""
         while process.poll() is None:
-            await asyncio.sleep(_LOOK_S)
-        self._minding = None
+            await asyncio.sleep(_POLL_S)
+        self._exit_watcher = None
         await self.stop()
         self._forget()
 
@@ -175,7 +175,9 @@ class NodeEnd:
         """Reads from a tunnelled connection, and returns ``+`` followed by any data, or empty bytes at EOF."""
         link = self._streams[stream]
         data = bytearray(b"+")
-        while len(data) < PIECE_BYTES and (piece := await _received(link, WAIT_S if len(data) == 1 else _MORE_S)):
+        while len(data) < PIECE_BYTES and (
+            piece := await _receive_with_timeout(link, WAIT_S if len(data) == 1 else _LINGER_S)
+        ):
             data += piece
         return b"" if len(data) == 1 and piece == b"" else bytes(data)
 
@@ -188,12 +190,12 @@ class NodeEnd:
         return b""
 
 
-async def _received(link: socket.socket, wait_s: float) -> bytes | None:
+async def _receive_with_timeout(link: socket.socket, wait_s: float) -> bytes | None:
     """Returns the next bytes from a socket, empty bytes at EOF, or None on timeout.
 
     The loop's ``sock_recv`` is not used, because it can lose bytes that arrive just as it is cancelled.
     """
-    if (data := _taken(link)) is not None:
+    if (data := _receive_nowait(link)) is not None:
         return data
     loop = asyncio.get_running_loop()
     fd = link.fileno()
@@ -206,10 +208,10 @@ async def _received(link: socket.socket, wait_s: float) -> bytes | None:
         return None
     finally:
         loop.remove_reader(fd)
-    return _taken(link)
+    return _receive_nowait(link)
 
 
-def _taken(link: socket.socket) -> bytes | None:
+def _receive_nowait(link: socket.socket) -> bytes | None:
     """Returns the available bytes of a socket, empty bytes at EOF or on an error, or None if reading would block."""
     try:
         return link.recv(_RECEIVE_BYTES)

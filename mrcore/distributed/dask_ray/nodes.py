@@ -26,15 +26,15 @@ ANSWER_S_MIN = 15.0
 """The minimum timeout for a call to the engine, even if the wait for workers is set shorter."""
 BEGIN_S_MIN = 60.0
 """The minimum timeout for connecting to the engine, and for starting the first worker."""
-ALL_S = 10.0
+ALL_NODES_WAIT_S = 10.0
 """How long a starting job waits for all nodes before it proceeds with those that are ready."""
-RESUMED_ALL_S = 50.0
+RESUMED_ALL_NODES_WAIT_S = 50.0
 """How long a resumed job waits for all nodes. It has to repeat the finished tasks of any node that is late."""
-REST_S = 5.0
+NODE_RETRY_S = 5.0
 """The delay before retrying a node whose worker has exited or failed to start."""
-_WANTED_MAX = 2000  # the limit on placeholder tasks for an autoscaler; each costs the engine memory and messages
-_LOOK_S = 1.0
-_REGISTERED_S = 0.01
+_PLACEHOLDERS_MAX = 2000  # the limit on placeholder tasks for an autoscaler; each costs the engine memory and messages
+_POLL_S = 1.0
+_STARTUP_POLL_S = 0.01
 _CLOSE_S = 7.0
 
 
@@ -50,11 +50,11 @@ class Nodes:
         self._pool = driver.pool
         self._relays: dict[str, asyncio.Task[None]] = {}
         self._slots: dict[str, int] = {}
-        self._rested: dict[str, float] = {}  # when each failed node will be retried
-        self._no_node_s = worker_wait_s()
+        self._retry_at: dict[str, float] = {}  # when each failed node will be retried
+        self._worker_wait_s = worker_wait_s()
         self._last_error: BaseException | None = None  # from the latest node whose worker exited
         self._can_grow = True
-        self._is_first_look = True
+        self._is_first_scan = True
 
     async def begin(self) -> None:
         """Connects to the engine, and returns when its nodes are ready, or at least some of them.
@@ -68,10 +68,12 @@ class Nodes:
         async with self._waiting_for_engine(BEGIN_S_MIN):
             await self._pool.open()
         await self._start_missing()
-        self._is_first_look = False
+        self._is_first_scan = False
         if not self._relays:
             return
-        all_nodes_wait_s = RESUMED_ALL_S if self._driver.handover and self._driver.handover.run else ALL_S
+        all_nodes_wait_s = (
+            RESUMED_ALL_NODES_WAIT_S if self._driver.handover and self._driver.handover.run else ALL_NODES_WAIT_S
+        )
         start_time = time.monotonic()
         while True:
             errors = [task.exception() for task in self._relays.values() if task.done()]
@@ -84,12 +86,12 @@ class Nodes:
             if ready_slots and (ready_slots >= expected_slots or waited_s > all_nodes_wait_s):
                 return
             if waited_s > BEGIN_S_MIN:
-                self._check_hope(waited_s)
-            if waited_s > ALL_S:  # the engine may have paused
+                self._raise_if_no_usable_nodes(waited_s)
+            if waited_s > ALL_NODES_WAIT_S:  # the engine may have paused
                 await self._start_missing()
-            await asyncio.sleep(_LOOK_S if waited_s > ALL_S else _REGISTERED_S)
+            await asyncio.sleep(_POLL_S if waited_s > ALL_NODES_WAIT_S else _STARTUP_POLL_S)
 
-    async def look_after(self) -> None:
+    async def supervise(self) -> None:
         """Keeps starting workers on new nodes and retrying failed nodes, until cancelled or the engine is lost.
 
         Raises:
@@ -97,21 +99,21 @@ class Nodes:
         """
         last_had_slots = time.monotonic()
         while True:
-            await asyncio.sleep(_LOOK_S)
+            await asyncio.sleep(_POLL_S)
             self._forget_ended()
             await self._start_missing()
             await self._show_demand()
             if await self._ask_server(lambda: self._driver.server.slots_for("")):
                 last_had_slots = time.monotonic()
             else:
-                self._check_hope(time.monotonic() - last_had_slots)
+                self._raise_if_no_usable_nodes(time.monotonic() - last_had_slots)
 
     async def _show_demand(self) -> None:
         """Reports the number of pending tasks to the engine's autoscaler."""
         pending = await self._ask_server(self._driver.server.coordinator.scheduler.count_pending)
         async with self._waiting_for_engine(ANSWER_S_MIN):
             try:
-                await self._pool.want(min(pending, _WANTED_MAX) if self._can_grow else 0)
+                await self._pool.set_demand(min(pending, _PLACEHOLDERS_MAX) if self._can_grow else 0)
             except OSError:  # the next poll determines whether the engine is gone
                 return
             except Exception as error:  # for example, the engine's version lacks an option
@@ -125,7 +127,7 @@ class Nodes:
         The relays keep running in the meantime.
         """
         title = self._pool.title
-        limit_s = max(self._no_node_s, min_timeout_s)
+        limit_s = max(self._worker_wait_s, min_timeout_s)
         text = f"{title} has not answered since {time.strftime('%H:%M:%S')}: waiting for up to {limit_s:.0f} s"
         timer = asyncio.get_running_loop().call_later(NOTE_S, self._driver.note, text)
         try:
@@ -137,16 +139,16 @@ class Nodes:
         finally:
             timer.cancel()
 
-    def _check_hope(self, waited_s: float) -> None:
+    def _raise_if_no_usable_nodes(self, waited_s: float) -> None:
         """Raises an error if all nodes are incompatible, or if the wait for a working node has timed out."""
         errors = [task.exception() if task.done() else None for task in self._relays.values()]
         if errors and all(isinstance(error, UsageError) for error in errors):
             assert errors[0] is not None
             raise errors[0]
-        if waited_s >= self._no_node_s:
+        if waited_s >= self._worker_wait_s:
             cause = "" if self._last_error is None else f" (last worker error: {self._last_error})"
             remedy = "start some, or set MRCORE_WORKER_WAIT to more seconds"
-            raise NoWorkersError(f"{self._pool.title} has no workers after {self._no_node_s} s{cause}: {remedy}")
+            raise NoWorkersError(f"{self._pool.title} has no workers after {self._worker_wait_s} s{cause}: {remedy}")
 
     async def close(self) -> None:
         """Stops the workers that hold no outputs for a later run, and disconnects from the engine."""
@@ -165,11 +167,11 @@ class Nodes:
                 try:
                     nodes = await self._pool.nodes()
                 except Exception:  # each engine has its own errors for a lost connection, which may come back
-                    await asyncio.sleep(_LOOK_S)
+                    await asyncio.sleep(_POLL_S)
         for name, node in nodes.items():
             if name not in self._relays:
                 self._slots[name] = node.slots
-                relay = Relay(self._driver, name, node, replaces=self._is_first_look)
+                relay = Relay(self._driver, name, node, replaces=self._is_first_scan)
                 self._relays[name] = asyncio.create_task(relay.run())
 
     def _forget_ended(self) -> None:
@@ -180,9 +182,9 @@ class Nodes:
                 raise error
             if not task.done() or isinstance(task.exception(), UsageError):
                 continue
-            if now > self._rested.setdefault(name, now + REST_S):
+            if now > self._retry_at.setdefault(name, now + NODE_RETRY_S):
                 self._last_error = task.exception()
-                del self._relays[name], self._rested[name]
+                del self._relays[name], self._retry_at[name]
 
     async def _ask_server(self, function: Callable[[], T]) -> T:
         """Calls a function on the coordinator's thread, and returns its result."""

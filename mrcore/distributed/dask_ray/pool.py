@@ -100,7 +100,7 @@ class ForeignPool(Protocol):
         """
         ...
 
-    async def want(self, tasks: int) -> None:
+    async def set_demand(self, tasks: int) -> None:
         """Reports to the engine's autoscaler, if any, how many tasks are waiting for a slot.
 
         Each call replaces the previous demand, and closing the connection cancels it. The demand takes no slots on the

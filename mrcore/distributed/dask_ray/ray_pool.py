@@ -75,7 +75,7 @@ def _try_to_hold(folder: bytes) -> bool:
     return True
 
 
-def _arrive() -> None:
+def _placeholder_task() -> None:
     """Does nothing. While pending, this task makes the autoscaler add a node."""
 
 
@@ -95,13 +95,13 @@ class RayPool:
         self._ray: Any = ray
         self._address = address
         self.outlives_driver = False
-        self._is_ours = False
+        self._owns_session = False
         # Ray shows a driver as failed unless the thread that has called init() also calls shutdown().
         self._session_calls: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         self._holder: Any = ray.remote(_try_to_hold)  # created once: Ray registers each remote function with the GCS
         self.title = "Ray" if address == "auto" else f"Ray at {address}"
         self._actors: dict[str, Any] = {}
-        self._waiting: list[Any] = []  # placeholders for mrcore tasks that have no slot
+        self._placeholders: list[Any] = []  # placeholders for mrcore tasks that have no slot
         self._abandoned: list[Any] = []  # futures of references to slot-holding tasks that are no longer awaited
         self._nodes: list[str] = []  # the nodes with CPUs, as last listed
 
@@ -116,7 +116,7 @@ class RayPool:
             raise MrcoreError(f"no answer from {self.title}: {remedy}") from error
         except (RuntimeError, ValueError) as error:  # Ray's message includes a remedy, such as for its token
             raise MrcoreError(f"cannot connect to {self.title}: {error}") from error
-        self._is_ours = True
+        self._owns_session = True
 
     async def _connect(self) -> None:
         """Calls ``ray.init`` on a dedicated thread, and retries if it times out on an unresponsive GCS."""
@@ -125,7 +125,7 @@ class RayPool:
         start_time = time.monotonic()
         while not self._ray.is_initialized():
             try:
-                await _beside(lambda: self._ray.init(self._address, **options), self._session_calls.put)
+                await _call_in_daemon_thread(lambda: self._ray.init(self._address, **options), self._session_calls.put)
             except ConnectionError:
                 if time.monotonic() - start_time < _CONNECT_S:  # a later error is Ray's own timeout for the GCS
                     raise
@@ -133,7 +133,7 @@ class RayPool:
 
     async def nodes(self) -> Mapping[str, Node]:
         """Returns the live Ray nodes that have CPUs."""
-        ray_nodes = await _beside(self._ray.nodes)
+        ray_nodes = await _call_in_daemon_thread(self._ray.nodes)
         nodes = {
             node["NodeID"]: Node(node["NodeManagerAddress"], slots, int(node["Resources"].get("memory", 0)))
             for node in ray_nodes
@@ -152,14 +152,16 @@ class RayPool:
                     await actor.call.remote(method)
                 finally:  # the actor may have died, in which case the node gets a new one
                     async with asyncio.timeout(_RETURN_S):
-                        await _beside(lambda: self._ray.kill(actor))
+                        await _call_in_daemon_thread(lambda: self._ray.kill(actor))
             return b""
         if method == "start":
             actor_class = self._ray.remote(_Actor)
-            options = {"num_cpus": 0, "max_concurrency": _CALLS_MAX, "scheduling_strategy": _at(node)}
+            options = {"num_cpus": 0, "max_concurrency": _CALLS_MAX, "scheduling_strategy": _node_affinity(node)}
             options["lifetime"] = "detached" if self.outlives_driver else None
             named_tmp = os.environ.get("MRCORE_RAY_TMP", "")
-            self._actors[node] = await _beside(lambda: actor_class.options(**options, **_UNLISTED).remote(named_tmp))
+            self._actors[node] = await _call_in_daemon_thread(
+                lambda: actor_class.options(**options, **_UNLISTED).remote(named_tmp)
+            )
         result: bytes = await self._actors[node].call.remote(method, *arguments)
         return result
 
@@ -173,8 +175,8 @@ class RayPool:
                 return "", str(error)
             return own_build(), ""
 
-        task = self._ray.remote(build).options(num_cpus=0, scheduling_strategy=_at(node), **_UNLISTED)
-        version, problem = await (await _beside(task.remote))
+        task = self._ray.remote(build).options(num_cpus=0, scheduling_strategy=_node_affinity(node), **_UNLISTED)
+        version, problem = await (await _call_in_daemon_thread(task.remote))
         if problem:
             raise ImportError(problem)
         return str(version).encode()
@@ -182,8 +184,8 @@ class RayPool:
     async def hold(self, node: str, name: str, folder: bytes) -> None:
         """Runs a task that holds one CPU of the given node, and waits for it to end."""
         phase = "mrcore-" + name.partition(".")[0].rpartition("-")[2].partition("x")[0]  # the dashboard groups by it
-        task = self._holder.options(num_cpus=1, max_retries=0, name=phase, scheduling_strategy=_at(node))
-        submitting = asyncio.ensure_future(_beside(lambda: task.remote(folder)))
+        task = self._holder.options(num_cpus=1, max_retries=0, name=phase, scheduling_strategy=_node_affinity(node))
+        submitting = asyncio.ensure_future(_call_in_daemon_thread(lambda: task.remote(folder)))
         try:
             if not await (await asyncio.shield(submitting)):
                 raise ConnectionError("mrcore's worker is gone")
@@ -193,41 +195,43 @@ class RayPool:
             self._abandoned.append(submitting)
             raise
 
-    async def want(self, tasks: int) -> None:
+    async def set_demand(self, tasks: int) -> None:
         """Keeps the given number of placeholder tasks pending, which only a new node may run.
 
         ``request_resources`` would replace the requests of other programs, and outlive a driver that is killed.
         """
-        if tasks or self._waiting:
-            await _beside(lambda: self._set_waiting(tasks))
+        if tasks or self._placeholders:
+            await _call_in_daemon_thread(lambda: self._resize_placeholders(tasks))
 
-    def _set_waiting(self, tasks: int) -> None:
+    def _resize_placeholders(self, tasks: int) -> None:
         """Drops finished placeholder tasks, then cancels or submits some until ``tasks`` are pending."""
-        if self._waiting:
-            _, self._waiting = self._ray.wait(self._waiting, num_returns=len(self._waiting), timeout=0)
-        while len(self._waiting) > tasks:
-            self._ray.cancel(self._waiting.pop())
-        if len(self._waiting) < tasks:
+        if self._placeholders:
+            _, self._placeholders = self._ray.wait(self._placeholders, num_returns=len(self._placeholders), timeout=0)
+        while len(self._placeholders) > tasks:
+            self._ray.cancel(self._placeholders.pop())
+        if len(self._placeholders) < tasks:
             new_nodes_only = (
                 {"label_selector": {"ray.io/node-id": f"!in({','.join(self._nodes)})"}} if self._nodes else {}
             )
-            task = self._ray.remote(_arrive).options(
+            task = self._ray.remote(_placeholder_task).options(
                 num_cpus=1, max_retries=0, name="mrcore-waits", **new_nodes_only, **_UNLISTED
             )
-            self._waiting += [task.remote() for _ in range(tasks - len(self._waiting))]
+            self._placeholders += [task.remote() for _ in range(tasks - len(self._placeholders))]
 
     async def close(self) -> None:
         """Stops the remaining actors and tasks, and shuts Ray down if this pool initialized it."""
-        await self.want(0)
+        await self.set_demand(0)
         for actor in () if self.outlives_driver else self._actors.values():
-            await _beside(functools.partial(self._ray.kill, actor))
+            await _call_in_daemon_thread(functools.partial(self._ray.kill, actor))
         self._actors.clear()
         if self._abandoned:
-            await _beside(functools.partial(self._cancel_unfinished, await asyncio.gather(*self._abandoned)))
-        if self._is_ours:
+            await _call_in_daemon_thread(
+                functools.partial(self._cancel_unfinished, await asyncio.gather(*self._abandoned))
+            )
+        if self._owns_session:
             # Probe the GCS first. If it is unresponsive, this call can be abandoned, but shutdown() cannot.
-            await _beside(self._ray.nodes)
-            await _beside(self._ray.shutdown, self._session_calls.put)
+            await _call_in_daemon_thread(self._ray.nodes)
+            await _call_in_daemon_thread(self._ray.shutdown, self._session_calls.put)
         self._session_calls.put(None)
 
     def _cancel_unfinished(self, tasks: list[Any]) -> None:
@@ -240,7 +244,9 @@ def _start_thread(run: Callable[[], object]) -> None:
     threading.Thread(target=run, name="mrcore-ray", daemon=True).start()
 
 
-async def _beside(call: Callable[[], T], start: Callable[[Callable[[], None]], None] = _start_thread) -> T:
+async def _call_in_daemon_thread(
+    call: Callable[[], T], start: Callable[[Callable[[], None]], None] = _start_thread
+) -> T:
     """Runs a blocking call on a daemon thread, so that it cannot delay program exit, and returns its result."""
     loop = asyncio.get_running_loop()
     future: asyncio.Future[T] = loop.create_future()
@@ -262,7 +268,7 @@ async def _beside(call: Callable[[], T], start: Callable[[Callable[[], None]], N
     return await future
 
 
-def _at(node: str) -> object:
+def _node_affinity(node: str) -> object:
     """Returns a Ray scheduling strategy that pins a task or actor to a node."""
     from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 

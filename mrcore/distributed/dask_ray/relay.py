@@ -98,10 +98,10 @@ class Relay:
             greeting = await self._start()
             self._folder = os.fsencode(greeting.folder)
             await self._offer_finished(greeting.name)
-            address = await self._way_to(greeting)
+            address = await self._reachable_address(greeting)
             dialler = WorkerDialler(self._driver.server, self._driver.tokens, greeting.name, address)
             async with asyncio.TaskGroup() as group:
-                while (task_names := await self._wanted(dialler)) != ENDED:
+                while (task_names := await self._poll_slot_requests(dialler)) != ENDED:
                     for name in task_names.decode().split():
                         group.create_task(self._hold(f"mrcore-{name}"))
                 raise ConnectionError(f"mrcore's worker on {self._node.host} has exited")
@@ -113,13 +113,13 @@ class Relay:
         finally:
             with contextlib.suppress(Exception):  # the node may be gone
                 async with asyncio.timeout(STOP_S):
-                    if has_failed or not await self._is_kept():
+                    if has_failed or not await self._should_keep_worker():
                         await self._pool.call(self._name, "stop")
             if dialler is not None:
                 dialler.close()
             self._tunnel.close()
 
-    async def _wanted(self, dialler: WorkerDialler) -> bytes:
+    async def _poll_slot_requests(self, dialler: WorkerDialler) -> bytes:
         """Returns the names of the tasks that the worker requests. Retries engine errors while it stays connected."""
         while True:
             try:
@@ -132,7 +132,7 @@ class Relay:
                 self._answers += 1
                 return answer
 
-    async def _is_kept(self) -> bool:
+    async def _should_keep_worker(self) -> bool:
         """Returns whether to leave the worker running for a later run of the job.
 
         The worker of a resumed run is kept even with an empty log, because it may still be inheriting outputs.
@@ -192,7 +192,7 @@ class Relay:
             raise MrcoreError(f"cannot start a worker on {self._node.host}: {greeting.error}")
         return greeting
 
-    async def _way_to(self, greeting: Greeting) -> Address:
+    async def _reachable_address(self, greeting: Greeting) -> Address:
         """Returns the address at which to dial the worker, opening tunnels if it cannot be reached directly."""
         host = self._node.host
         try:
@@ -203,9 +203,9 @@ class Relay:
         except OSError:  # includes TimeoutError
             title = self._pool.title
             self._driver.note(f"cannot reach the workers of {title} directly: data is relayed, which is slower")
-        data_port = await self._tunnel.lead_to(greeting.data_port)
+        data_port = await self._tunnel.forward_port(greeting.data_port)
         self._driver.detours[str(Address(host, greeting.data_port))] = f"127.0.0.1:{data_port}"
-        return Address("127.0.0.1", await self._tunnel.lead_to(greeting.port))
+        return Address("127.0.0.1", await self._tunnel.forward_port(greeting.port))
 
     async def _hold(self, name: str) -> None:
         """Runs a slot-holding task on the engine until the worker releases the slot, retrying with backoff."""

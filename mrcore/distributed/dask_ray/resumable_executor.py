@@ -93,7 +93,7 @@ class ResumableExecutor(ForeignExecutor):
         parsed = re.fullmatch(r"(.+-p)(\d+)(?:r\d+)?(m*)", name)
         assert parsed is not None
         stage = self._stage_digests[int(parsed[2]) % len(self._stage_digests)]
-        content = own_build(), stage, runs, _essence(tuple(step.tasks), 0, {})
+        content = own_build(), stage, runs, _stable_digest(tuple(step.tasks), 0, {})
         name = f"{''.join(parsed.groups())}x{xxh3_64_hexdigest(msgspec.msgpack.encode(content))}"
         if not step.stays:
             self._fetched_steps.add(name)
@@ -105,7 +105,10 @@ class ResumableExecutor(ForeignExecutor):
         """Fetches outputs into the driver's directory, and keeps their steps until the job ends."""
         paths = list(outputs)
         for path in paths:
-            if _step_of(path) in self._reads and os.fsdecode(os.path.basename(path)) not in self._packer.here:
+            if (
+                _step_of(path) in self._reads
+                and os.fsdecode(os.path.basename(path)) not in self._packer.fetched_outputs
+            ):
                 self._fetched_steps.add(_step_of(path))
                 with contextlib.suppress(FileNotFoundError):  # an earlier run's copy may be from another attempt
                     os.unlink(path)
@@ -115,9 +118,9 @@ class ResumableExecutor(ForeignExecutor):
         """Removes outputs, except those whose only copy may be in the driver's directory."""
         super().remove([path for path in outputs if _step_of(path) not in self._moved_steps])
 
-    def _give_up(self, tasks: StepTasks) -> None:
+    def _discard_wrong_guess(self, tasks: StepTasks) -> None:
         self._fetched_steps.discard(tasks.name)
-        super()._give_up(tasks)
+        super()._discard_wrong_guess(tasks)
 
     def _release(self, step: str) -> None:
         if step not in self._fetched_steps:
@@ -128,7 +131,7 @@ def _step_of(path: bytes) -> str:
     return os.fsdecode(os.path.basename(path)).partition(".")[0]
 
 
-def _essence(value: object, depth: int, digests: dict[int, bytes]) -> object:
+def _stable_digest(value: object, depth: int, digests: dict[int, bytes]) -> object:
     """Returns a digest of a tuple, byte string or struct in a spec, ignoring fields that vary between runs.
 
     Other values, and values nested too deeply, are returned unchanged. ``digests`` caches by ``id``, so an object that
@@ -139,9 +142,11 @@ def _essence(value: object, depth: int, digests: dict[int, bytes]) -> object:
     if id(value) not in digests:
         content: object = value
         if isinstance(value, tuple):
-            content = [_essence(item, depth + 1, digests) for item in value]
+            content = [_stable_digest(item, depth + 1, digests) for item in value]
         elif isinstance(value, msgspec.Struct):
-            fields = {name: _essence(getattr(value, name), depth + 1, digests) for name in value.__struct_fields__}
+            fields = {
+                name: _stable_digest(getattr(value, name), depth + 1, digests) for name in value.__struct_fields__
+            }
             content = msgspec.structs.replace(value, **fields | dict.fromkeys(_INCIDENTAL.get(type(value), ())))
         digests[id(value)] = xxh3_128_digest(msgspec.msgpack.encode(content))
     return digests[id(value)]

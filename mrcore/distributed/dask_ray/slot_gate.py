@@ -6,7 +6,7 @@ when the gate closes the connection. Each task is named after the attempt that n
 slot.
 
 A slot is reused for back-to-back attempts, because the engine's overhead per task exceeds the duration of a short
-attempt. After :data:`SHARED_S`, the slot is returned to the engine, so that other users get their turn.
+attempt. After :data:`SLOT_REUSE_S`, the slot is returned to the engine, so that other users get their turn.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from mrcore.net.event_loop import EventLoop
     from mrcore.net.reconnecting import Dial
 
-SHARED_S = 1.0
+SLOT_REUSE_S = 1.0
 """How long after a slot was granted new attempts may still start in it."""
 PAUSE_S = 0.05
 """How long an idle slot waits for another attempt: enough for a round trip to the driver."""
@@ -74,9 +74,10 @@ class SlotGate(CoordinatorLink):
     ) -> None:
         self._log = log
         self._ask = ask
-        self._asked = 0  # requested tasks that have not connected yet
+        self._requested_slots = 0  # requested tasks that have not connected yet
         self._names: Counter[AttemptId] = Counter()  # the number of tasks named after each waiting attempt
-        self._held: dict[AttemptId, list[wire.FromCoordinator]] = {}  # queued messages of attempts without a slot
+        # Queued messages of attempts without a slot.
+        self._waiting_attempts: dict[AttemptId, list[wire.FromCoordinator]] = {}
         self._busy: dict[AttemptId, _Slot] = {}
         self._idle: dict[_Slot, float] = {}  # when each idle slot will be released
         self._listener = listen(folder)
@@ -89,18 +90,18 @@ class SlotGate(CoordinatorLink):
             self._log.append(message, self._facts.name)
         super().say(message)
         if isinstance(message, wire.AttemptFinished | wire.AttemptFailed) and message.attempt in self._busy:
-            self._offer(self._busy.pop(message.attempt))
+            self._assign_slot(self._busy.pop(message.attempt))
 
     def close(self, reason: str = "") -> None:
         """Closes the link and the listener, and returns all slots to the engine."""
         super().close(reason)
         self._loop.watch(self._listener.fileno(), 0)
         self._listener.close()
-        self._give_back()
+        self._release_all_slots()
 
     def _running(self) -> list[RunningAttempt]:
         """Returns the attempts of the worker, and those that wait for a slot."""
-        return [*(RunningAttempt(attempt, 0) for attempt in self._held), *self._owner.running()]
+        return [*(RunningAttempt(attempt, 0) for attempt in self._waiting_attempts), *self._owner.running()]
 
     def _deliver(self, message: wire.FromCoordinator) -> None:
         """Forwards a message to the worker, or queues it if its attempt is still waiting for a slot."""
@@ -108,26 +109,26 @@ class SlotGate(CoordinatorLink):
             return  # the coordinator also sends this for a step that the driver has not resubmitted yet
         attempt = getattr(message, "attempt", None)
         if isinstance(message, wire.StartAttempt) and attempt not in self._busy:
-            self._held.setdefault(message.attempt, []).append(message)
+            self._waiting_attempts.setdefault(message.attempt, []).append(message)
             if self._idle:
-                self._offer(self._idle.popitem()[0])
+                self._assign_slot(self._idle.popitem()[0])
             self._ask_for_missing()
-        elif attempt not in self._held:
+        elif attempt not in self._waiting_attempts:
             self._owner.take(message)
         elif isinstance(message, wire.CancelAttempt):
-            self._release(message.attempt)
+            self._dequeue_attempt(message.attempt)
             self.say(
                 wire.AttemptFailed(
                     message.attempt, 1, FailureClass.CANCELLED, "MrcoreError", "the attempt never started"
                 )
             )
         else:
-            self._held[attempt].append(message)
+            self._waiting_attempts[attempt].append(message)
 
     def _abort_attempts(self) -> None:
         """Aborts all attempts and returns their slots to the engine."""
         self._owner.lose_lease()
-        self._give_back()
+        self._release_all_slots()
 
     # ---- slots ----------------------------------------------------------------------------------
 
@@ -139,44 +140,44 @@ class SlotGate(CoordinatorLink):
             return
         peer.setblocking(False)
         if is_ours(peer):
-            self._asked = max(0, self._asked - 1)
-            self._offer(_Slot(peer, time.monotonic()))
+            self._requested_slots = max(0, self._requested_slots - 1)
+            self._assign_slot(_Slot(peer, time.monotonic()))
         else:
             peer.close()
 
-    def _offer(self, slot: _Slot) -> None:
+    def _assign_slot(self, slot: _Slot) -> None:
         """Assigns a free slot to the longest-waiting attempt, keeps it idle briefly, or releases it if expired."""
         now = time.monotonic()
-        if now - slot.since > SHARED_S or not slot.is_held():
+        if now - slot.since > SLOT_REUSE_S or not slot.is_held():
             slot.peer.close()
-        elif self._held:
-            attempt = next(iter(self._held))
+        elif self._waiting_attempts:
+            attempt = next(iter(self._waiting_attempts))
             self._busy[attempt] = slot
-            for message in self._release(attempt):
+            for message in self._dequeue_attempt(attempt):
                 self._owner.take(message)
         else:
             self._idle[slot] = now + PAUSE_S
         self._ask_for_missing()
 
-    def _release(self, attempt: AttemptId) -> list[wire.FromCoordinator]:
+    def _dequeue_attempt(self, attempt: AttemptId) -> list[wire.FromCoordinator]:
         """Removes an attempt from the waiting list, and returns its queued messages."""
         del self._names[attempt]
-        return self._held.pop(attempt)
+        return self._waiting_attempts.pop(attempt)
 
     def _ask_for_missing(self) -> None:
         """Requests one engine task for each waiting attempt, up to the node's slot count."""
-        needed = min(len(self._held), self._facts.slots - len(self._busy) - len(self._idle))
-        while self._asked < needed:
-            attempt = min(self._held, key=self._names.__getitem__)
+        needed = min(len(self._waiting_attempts), self._facts.slots - len(self._busy) - len(self._idle))
+        while self._requested_slots < needed:
+            attempt = min(self._waiting_attempts, key=self._names.__getitem__)
             number = self._names[attempt]
             self._names[attempt] += 1
-            self._asked += 1
+            self._requested_slots += 1
             self._ask(f"{attempt}-{number}" if number else str(attempt))
 
-    def _give_back(self) -> None:
+    def _release_all_slots(self) -> None:
         for slot in (*self._busy.values(), *self._idle):
             slot.peer.close()
-        for table in (self._held, self._names, self._busy, self._idle):
+        for table in (self._waiting_attempts, self._names, self._busy, self._idle):
             table.clear()
 
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------

@@ -32,7 +32,7 @@ class Tunnel:
         self._servers: list[asyncio.Server] = []
         self._running: dict[asyncio.Task[None], None] = {}
 
-    async def lead_to(self, port: int) -> int:
+    async def forward_port(self, port: int) -> int:
         """Opens a local port that forwards to the given port of the worker, and returns its number."""
 
         async def handle_connection(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -40,7 +40,7 @@ class Tunnel:
             assert task is not None
             self._running[task] = None
             with contextlib.suppress(Exception, asyncio.CancelledError):  # the client will reconnect
-                await self._lead(reader, writer, port)
+                await self._relay_connection(reader, writer, port)
             writer.close()
             del self._running[task]
 
@@ -56,12 +56,12 @@ class Tunnel:
         for task in list(self._running):
             task.cancel()
 
-    async def _lead(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, port: int) -> None:
+    async def _relay_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, port: int) -> None:
         """Copies bytes in both directions between a local connection and the worker, until either side closes."""
         stream = next(self._streams)
         await self._pool.call(self._node, "open_stream", stream, port)
-        upstream = asyncio.create_task(self._give(stream, reader))
-        downstream = asyncio.create_task(self._take(stream, writer))
+        upstream = asyncio.create_task(self._copy_to_worker(stream, reader))
+        downstream = asyncio.create_task(self._copy_from_worker(stream, writer))
         try:
             await asyncio.wait([upstream, downstream], return_when=asyncio.FIRST_COMPLETED)
         finally:
@@ -69,11 +69,11 @@ class Tunnel:
             downstream.cancel()
             await self._pool.call(self._node, "close_stream", stream)
 
-    async def _give(self, stream: int, reader: asyncio.StreamReader) -> None:
+    async def _copy_to_worker(self, stream: int, reader: asyncio.StreamReader) -> None:
         while data := await reader.read(PIECE_BYTES):
             await self._pool.call(self._node, "give", stream, data)
 
-    async def _take(self, stream: int, writer: asyncio.StreamWriter) -> None:
+    async def _copy_from_worker(self, stream: int, writer: asyncio.StreamWriter) -> None:
         while data := await self._pool.call(self._node, "take", stream):
             writer.write(data[1:])
             await writer.drain()

@@ -10,10 +10,10 @@ if TYPE_CHECKING:
     from mrcore.distributed.coordinator.server import ClusterServer
     from mrcore.errors import MrcoreError
     from mrcore.net.addresses import Address
-    from mrcore.net.greeting import Known, PeerConnection
+    from mrcore.net.greeting import AuthenticatedConnection, PeerConnection
     from mrcore.net.tokens import TokenSource
 
-_LOOK_S = 0.25
+_POLL_S = 0.25
 
 
 class WorkerDialler:
@@ -48,13 +48,13 @@ class WorkerDialler:
         self._server.loop.remove(self)
         self._redialler.close()
 
-    def _connected(self, known: Known) -> None:
+    def _connected(self, known: AuthenticatedConnection) -> None:
         """Hands a new connection to the coordinator, as if the worker had dialled it."""
         self._connection = known.connection
         self._server.admit(known._replace(peer=known.peer._replace(role=Role.WORKER, identity=self._name)))
 
     def _fail(self, error: MrcoreError) -> None:
-        self._redialler.again()
+        self._redialler.schedule_retry()
 
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------
 
@@ -62,13 +62,13 @@ class WorkerDialler:
     def timeout_s(self) -> float:
         """The number of seconds until the next poll."""
         timeout_s = self._redialler.timeout_s
-        return _LOOK_S if timeout_s is None else min(timeout_s, _LOOK_S)
+        return _POLL_S if timeout_s is None else min(timeout_s, _POLL_S)
 
     def work(self, now_ns: int) -> None:
         """Detects a closed connection, and redials."""
         if self._connection is not None and self._connection.end is not None:
             self._connection = None
-            self._redialler.again()
+            self._redialler.schedule_retry()
         self._redialler.tick(now_ns)
 
     def leave(self, error: BaseException | None) -> None:

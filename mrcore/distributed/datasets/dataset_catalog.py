@@ -15,8 +15,8 @@ from typing import NamedTuple, Protocol
 
 from mrcore.base.ids import parse_task
 from mrcore.distributed.datasets.orphans import Orphans
-from mrcore.distributed.datasets.part_places import is_sound
-from mrcore.distributed.datasets.part_upkeep import PartUpkeep, Wanted
+from mrcore.distributed.datasets.part_places import replica_matches
+from mrcore.distributed.datasets.part_upkeep import PartUpkeep, ReplicationTarget
 from mrcore.errors import ProtocolError
 from mrcore.scheduler.records import DatasetPart, DatasetRemoved, DatasetWritten
 from mrcore.scheduler.worker import GONE
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from mrcore.scheduler.scheduler import Output
     from mrcore.wire.driver_messages import ToDriver
 
-    Tell = Callable[[ToDriver], None]
+    Reply = Callable[[ToDriver], None]
 
 CLAIM_S = 30.0
 ANSWER_S = 5.0
@@ -42,9 +42,9 @@ PENDING_MAX = 1000
 HELD_MAX = 1 << 22
 LISTED_S = 10.0
 """The time allowed for a worker to report all of its parts."""
-LOOK_S = 0.02
+MAINTENANCE_BUDGET_S = 0.02
 """The time budget for dataset maintenance per tick. The remaining datasets are handled in the next tick."""
-TAKERS_MAX = 32  # the number of workers to which one driver uploads parts
+UPLOAD_TARGETS_MAX = 32  # the number of workers to which one driver uploads parts
 
 
 class Addressed(Protocol):
@@ -62,21 +62,21 @@ class _Pending:
     """A dataset whose commit a driver has requested.
 
     Attributes:
-        tell: sends the outstanding reply. None if the driver has been answered and will ask again.
+        reply: sends the outstanding reply. None if the driver has been answered and will ask again.
         record: the commit record, once it is being written to the journal.
         refused: the parts that could not be linked from task outputs.
-        why: the latest reason why a worker could not create a part.
+        last_failure: the latest reason why a worker could not create a part.
     """
 
     def __init__(self, message: wire.CommitDataset, key: bytes) -> None:
         self.name = message.name
         self.is_trial = message.is_trial
-        self.wanted = Wanted(message.dataset, key, message.replicas, message.parts)
-        self.tell: Tell | None = None
-        self.until = 0.0
+        self.target = ReplicationTarget(message.dataset, key, message.replicas, message.parts)
+        self.reply: Reply | None = None
+        self.reply_deadline = 0.0
         self.record: DatasetWritten | None = None
         self.refused: dict[int, None] = {}
-        self.why = ""
+        self.last_failure = ""
 
 
 class DatasetCatalog:
@@ -105,81 +105,83 @@ class DatasetCatalog:
         self._time = clock
         self._written = dict(coordinator.scheduler.ledger.datasets)  # durably committed datasets, by name
         self._names = {record.id: name for name, record in self._written.items()}
-        self._kept = {record.id: self._wanted_of(record) for record in self._written.values()}
+        self._committed_targets = {record.id: self._target_from_record(record) for record in self._written.values()}
         self._claims: dict[str, _Claim] = {}
         self._pending: dict[str, _Pending] = {}  # by the dataset's id
-        self._removals: dict[str, Tell] = {}  # by dataset id, the reply to send once the removal is durable
+        self._removals: dict[str, Reply] = {}  # by dataset id, the reply to send once the removal is durable
         self._removed: dict[str, None] = {}  # recently removed datasets, so that returning workers drop them too
         self._orphans = Orphans(note)
         self._upkeep = PartUpkeep(coordinator.say, self._time.monotonic())
-        self._due = dict.fromkeys(self._kept)  # datasets with parts that need checking
+        self._due = dict.fromkeys(self._committed_targets)  # datasets with parts that need checking
         self._next_round = math.inf  # when to recheck all datasets
 
     def _key(self, dataset: str) -> bytes:
         return hmac.digest(self._secret, b"dataset" + dataset.encode(), hashlib.sha256)
 
-    def _tell_key(self, worker: str, dataset: str) -> None:
+    def _send_key(self, worker: str, dataset: str) -> None:
         """Sends a worker a dataset's key, and whether the dataset is committed or still accepts uploads."""
-        self._coordinator.say(worker, wire.TakeParts(dataset, self._key(dataset), dataset in self._kept))
+        self._coordinator.say(worker, wire.TakeParts(dataset, self._key(dataset), dataset in self._committed_targets))
 
     # ---- reports from workers -------------------------------------------------------------------------
 
-    def hear(self, worker: str, news: wire.DatasetNews) -> None:
+    def handle_worker_report(self, worker: str, news: wire.DatasetNews) -> None:
         """Handles a worker's report of parts that were added to or lost from its disk."""
         now = self._time.monotonic()
         if isinstance(news, wire.PartGone):
             if self._upkeep.drop(worker, news.dataset, news.part, now) and (pending := self._pending.get(news.dataset)):
                 pending.refused[news.part] = None
-                pending.why = f"{worker}: {news.reason}"
-            target = self._kept.get(news.dataset)
-            if target is not None and not self._upkeep.places.sound(news.dataset, news.part, target.parts):
+                pending.last_failure = f"{worker}: {news.reason}"
+            target = self._committed_targets.get(news.dataset)
+            if target is not None and not self._upkeep.places.intact_holders(news.dataset, news.part, target.parts):
                 name = self._names[news.dataset]
                 self._note(f"dataset {name}: no intact copy of part {news.part} is left: {worker}: {news.reason}")
-            return self._stir(news.dataset, news.part)
+            return self._mark_part_due(news.dataset, news.part)
         if news.is_first:
-            self._upkeep.begin_anew(worker)
+            self._upkeep.reset_worker(worker)
             self._next_round = now + LISTED_S  # the worker may have lost some parts
         if self._upkeep.places.counts[worker] > HELD_MAX:
             raise ProtocolError("the worker reported more dataset parts than the limit allows")
         for part in news.added:
             self._add(worker, part)
         for dataset in dict.fromkeys([part.dataset for part in news.added if not part.owner]):
-            if self._wanted(dataset) is not None:
-                self._tell_key(worker, dataset)
+            if self._find_target(dataset) is not None:
+                self._send_key(worker, dataset)
         return None
 
     def _add(self, worker: str, part: wire.HeldPart) -> None:
         """Records a part that a worker holds. Has obsolete parts deleted, and ignores those of other clusters."""
-        target = self._wanted(part.dataset)
+        target = self._find_target(part.dataset)
         if part.dataset in self._removed or (target is not None and part.part >= len(target.parts)):
             return self._coordinator.say(worker, wire.DropParts(part.dataset, (part.part,)))
         if target is None and part.owner != wire.owner_mark(self._key(part.dataset)):
-            return self._orphans.leave(worker, part.dataset)
+            return self._orphans.warn_foreign(worker, part.dataset)
         # The driver may change a part's size and checksum until the commit, so uncommitted parts are compared later.
-        matches_journal = part.dataset in self._kept and target is not None and is_sound(part, target.parts)
+        matches_journal = (
+            part.dataset in self._committed_targets and target is not None and replica_matches(part, target.parts)
+        )
         if part.is_damaged and part.dataset in self._names:
             self._note(f"dataset {self._names[part.dataset]}: the copy of part {part.part} on {worker} is damaged")
         self._upkeep.add(worker, part, is_known=matches_journal)
-        return self._stir(part.dataset, part.part)
+        return self._mark_part_due(part.dataset, part.part)
 
-    def _wanted(self, dataset: str) -> Wanted | None:
+    def _find_target(self, dataset: str) -> ReplicationTarget | None:
         """Returns the replication target of a pending or committed dataset, or None if it is unknown."""
         pending = self._pending.get(dataset)
-        return self._kept.get(dataset) if pending is None else pending.wanted
+        return self._committed_targets.get(dataset) if pending is None else pending.target
 
-    def _wanted_of(self, record: DatasetWritten) -> Wanted:
-        return Wanted(record.id, self._key(record.id), record.replicas, _PartList(record.parts))
+    def _target_from_record(self, record: DatasetWritten) -> ReplicationTarget:
+        return ReplicationTarget(record.id, self._key(record.id), record.replicas, _PartList(record.parts))
 
-    def _stir(self, dataset: str, part: int) -> None:
+    def _mark_part_due(self, dataset: str, part: int) -> None:
         """Schedules a replication check of a part whose state has changed."""
-        if (target := self._wanted(dataset)) is not None:
-            target.stir(part)
-            if dataset in self._kept:
+        if (target := self._find_target(dataset)) is not None:
+            target.mark_due(part)
+            if dataset in self._committed_targets:
                 self._due[dataset] = None
 
     # ---- requests from drivers ---------------------------------------------------------------------------
 
-    def ask(self, question: wire.DatasetQuestion, tell: Tell) -> None:
+    def ask(self, question: wire.DatasetQuestion, tell: Reply) -> None:
         """Handles a driver's dataset request, and replies through ``tell``, possibly later."""
         match question:
             case wire.ClaimDataset():
@@ -188,7 +190,7 @@ class DatasetCatalog:
                 self._commit(question, tell)
             case wire.FindDataset():
                 record = self._written.get(question.name)
-                unknown = wire.DatasetFound("", 0, b"", (), (), (), _unknown(question.name))
+                unknown = wire.DatasetFound("", 0, b"", (), (), (), _no_such_dataset_message(question.name))
                 tell(unknown if record is None else _describe_parts(record, self._key(record.id), self._upkeep))
             case wire.ListDatasets():
                 summaries = [_summarize(dataset, self._upkeep) for _, dataset in sorted(self._written.items())]
@@ -196,12 +198,12 @@ class DatasetCatalog:
             case wire.RemoveDataset():
                 existing = self._coordinator.scheduler.ledger.datasets.get(question.name)
                 if existing is None or question.dataset not in ("", existing.id):
-                    return tell(wire.DatasetRemoved(_unknown(question.name)))
+                    return tell(wire.DatasetRemoved(_no_such_dataset_message(question.name)))
                 self._removals[existing.id] = tell
                 self._coordinator.keep(DatasetRemoved(question.name))
         return None
 
-    def _why_taken(self, name: str, dataset: str, *, replaces: bool) -> str:
+    def _try_claim_name(self, name: str, dataset: str, *, replaces: bool) -> str:
         """Claims a name for a dataset and returns "", or returns an error message if the name is taken."""
         now = self._time.monotonic()
         claim = self._claims.get(name)
@@ -225,25 +227,25 @@ class DatasetCatalog:
                 self._pending.pop(message.dataset, None)
                 self._drop(message.dataset)
             return wire.DatasetClaimed(b"", ())
-        if error := self._why_taken(message.name, message.dataset, replaces=message.replaces):
+        if error := self._try_claim_name(message.name, message.dataset, replaces=message.replaces):
             return wire.DatasetClaimed(b"", (), error)
-        self._meet()
+        self._refresh_workers()
         key = self._key(message.dataset)
         present = self._upkeep.present
         counts = self._upkeep.places.counts
-        upload_targets = sorted(present, key=lambda name: (counts[name], name))[:TAKERS_MAX]
+        upload_targets = sorted(present, key=lambda name: (counts[name], name))[:UPLOAD_TARGETS_MAX]
         for name in upload_targets:
-            self._tell_key(name, message.dataset)
+            self._send_key(name, message.dataset)
         return wire.DatasetClaimed(key, tuple([present[name] for name in upload_targets]))
 
-    def _commit(self, message: wire.CommitDataset, tell: Tell) -> None:
+    def _commit(self, message: wire.CommitDataset, tell: Reply) -> None:
         """Validates a commit request, and starts or continues replicating the dataset. Safe to repeat."""
         existing = self._written.get(message.name)
         is_past = message.dataset in self._coordinator.scheduler.ledger.past  # written, and removed since
         if is_past or (existing is not None and existing.id == message.dataset):
             return tell(wire.DatasetProgress(True, (), self._upkeep.hosts()))
         names = [part.name for part in message.parts]
-        error = self._why_taken(message.name, message.dataset, replaces=message.replaces)
+        error = self._try_claim_name(message.name, message.dataset, replaces=message.replaces)
         if not error and len(set(names)) < len(names):
             error = "two parts of a dataset have the same name: give them others"
         if error:
@@ -255,11 +257,11 @@ class DatasetCatalog:
         if pending is None or pending.record is None:
             pending = _Pending(message, self._key(message.dataset))
             self._pending[message.dataset] = pending
-            pending.why = "" if previous is None else previous.why
-        pending.tell = tell
-        pending.until = self._time.monotonic() + ANSWER_S
-        self._meet()
-        return self._go_on(pending)
+            pending.last_failure = "" if previous is None else previous.last_failure
+        pending.reply = tell
+        pending.reply_deadline = self._time.monotonic() + ANSWER_S
+        self._refresh_workers()
+        return self._advance_commit(pending)
 
     def holders(self, name: str) -> dict[str, tuple[str, ...]]:
         """Returns a map from each part name of a dataset to the workers that hold the part."""
@@ -270,7 +272,7 @@ class DatasetCatalog:
 
     # ---- commits ------------------------------------------------------------------------------------
 
-    def _go_on(self, pending: _Pending) -> None:
+    def _advance_commit(self, pending: _Pending) -> None:
         """Replicates a pending dataset's parts, and commits it once each has enough replicas.
 
         Until then, reports progress to the driver when a reply is due.
@@ -278,9 +280,9 @@ class DatasetCatalog:
         if pending.record is not None:
             return
         now = self._time.monotonic()
-        target = pending.wanted
+        target = pending.target
         upkeep = self._upkeep
-        missing = upkeep.look_after(target, now, is_written=False, make=lambda number: self._link(pending, number))
+        missing = upkeep.reconcile(target, now, is_written=False, make=lambda number: self._link(pending, number))
         # Only a missing task output is certainly lost. A part that was just uploaded may not be reported yet.
         is_output_lost = any(target.parts[number].output for number in missing)
         remaining = len(target.due)
@@ -296,15 +298,15 @@ class DatasetCatalog:
             if pending.name in self._coordinator.scheduler.ledger.datasets:  # replace the old dataset in the same batch
                 self._coordinator.keep(DatasetRemoved(pending.name))
             self._coordinator.keep(pending.record)
-        elif pending.tell is not None and (is_ready or is_output_lost or now >= pending.until):
-            reason = clipped(pending.why, TEXT_MAX)
-            pending.tell(wire.DatasetProgress(False, tuple(missing), upkeep.hosts(), remaining, reason=reason))
-            pending.tell = None
+        elif pending.reply is not None and (is_ready or is_output_lost or now >= pending.reply_deadline):
+            reason = clipped(pending.last_failure, TEXT_MAX)
+            pending.reply(wire.DatasetProgress(False, tuple(missing), upkeep.hosts(), remaining, reason=reason))
+            pending.reply = None
 
     def _link(self, pending: _Pending, number: int) -> bool:
         """Orders a worker to hard-link a task's output as a part. Returns False if the output cannot be used."""
-        dataset = pending.wanted.dataset
-        facts = pending.wanted.parts[number]
+        dataset = pending.target.dataset
+        facts = pending.target.parts[number]
         if not facts.output or number in pending.refused:
             return False
         output = self._output(facts.output)
@@ -312,7 +314,7 @@ class DatasetCatalog:
             return False
         if output.holder not in self._upkeep.present:
             return True  # either the worker returns, or the scheduler declares the output lost
-        key = pending.wanted.key
+        key = pending.target.key
         link = wire.LinkPart(dataset, key, number, str(output.attempt), facts.size_bytes, facts.check)
         self._upkeep.order(output.holder, link, number)
         return True
@@ -332,63 +334,63 @@ class DatasetCatalog:
         for worker in self._upkeep.places.workers(dataset):
             self._coordinator.say(worker, wire.DropParts(dataset))
 
-    def durable(self, record: DatasetWritten | DatasetRemoved) -> None:
+    def on_record_durable(self, record: DatasetWritten | DatasetRemoved) -> None:
         """Applies a commit or removal that has become durable, and replies to the waiting driver."""
         if isinstance(record, DatasetWritten):
             self._written[record.name] = record
             self._names[record.id] = record.name
-            self._kept[record.id] = self._wanted_of(record)
+            self._committed_targets[record.id] = self._target_from_record(record)
             self._due[record.id] = None
             self._claims.pop(record.name, None)
             # Close the dataset to uploads, because every reader gets its key, and every coordinator has it.
             for worker in self._upkeep.present:
-                self._tell_key(worker, record.id)
+                self._send_key(worker, record.id)
             pending = self._pending.pop(record.id, None)
-            if pending is not None and pending.tell is not None:
-                pending.tell(wire.DatasetProgress(True, (), self._upkeep.hosts()))
+            if pending is not None and pending.reply is not None:
+                pending.reply(wire.DatasetProgress(True, (), self._upkeep.hosts()))
             return
         removed = self._written.pop(record.name)
-        del self._names[removed.id], self._kept[removed.id]
+        del self._names[removed.id], self._committed_targets[removed.id]
         self._drop(removed.id)
         if (reply := self._removals.pop(removed.id, None)) is not None:
             reply(wire.DatasetRemoved())
 
     # ---- periodic work --------------------------------------------------------------------------------
 
-    def _meet(self) -> None:
+    def _refresh_workers(self) -> None:
         """Updates the set of available workers, and schedules all parts for a check if it has changed."""
         present = {
             worker.name: wire.Holder(worker.name, worker.host, self._ends[worker.name].addresses)
             for worker in self._coordinator.scheduler.workers()
             if worker.state not in GONE and worker.name in self._ends and self._ends[worker.name].addresses
         }
-        if self._upkeep.meet(present, self._time.monotonic()):
-            self._stir_all()
+        if self._upkeep.update_workers(present, self._time.monotonic()):
+            self._mark_all_due()
 
-    def _stir_all(self) -> None:
+    def _mark_all_due(self) -> None:
         """Schedules a replication check of every part of every dataset."""
-        for target in (*self._kept.values(), *[pending.wanted for pending in self._pending.values()]):
-            target.stir_all()
-        self._due = dict.fromkeys(self._kept)
+        for target in (*self._committed_targets.values(), *[pending.target for pending in self._pending.values()]):
+            target.mark_all_due()
+        self._due = dict.fromkeys(self._committed_targets)
 
-    def look(self) -> None:
+    def run_maintenance(self) -> None:
         """Advances pending commits, repairs replication and removes orphans. Call it a few times a second."""
-        self._meet()
+        self._refresh_workers()
         now = self._time.monotonic()
         if now >= self._next_round:
             self._next_round = math.inf
-            self._stir_all()
+            self._mark_all_due()
         for pending in list(self._pending.values()):
-            if pending.tell is None and now - pending.until >= CLAIM_S and pending.record is None:
-                del self._pending[pending.wanted.dataset]  # its driver has gone
+            if pending.reply is None and now - pending.reply_deadline >= CLAIM_S and pending.record is None:
+                del self._pending[pending.target.dataset]  # its driver has gone
             else:
-                self._go_on(pending)
+                self._advance_commit(pending)
         for dataset in list(self._due):
-            if self._time.monotonic() - now >= LOOK_S:
+            if self._time.monotonic() - now >= MAINTENANCE_BUDGET_S:
                 break
             del self._due[dataset]
-            if (target := self._kept.get(dataset)) is not None:
-                self._upkeep.look_after(target, now)
+            if (target := self._committed_targets.get(dataset)) is not None:
+                self._upkeep.reconcile(target, now)
                 if target.due:
                     self._due[dataset] = None  # requeue after the other datasets
         self._remove_orphans(now)
@@ -402,7 +404,7 @@ class DatasetCatalog:
             if dataset not in self._names and dataset not in claimed and dataset not in self._pending
         ]
         self._claims = {name: claim for name, claim in self._claims.items() if now < claim.until}
-        for dataset in self._orphans.look(unknown, now):
+        for dataset in self._orphans.find_expired(unknown, now):
             workers = self._upkeep.places.workers(dataset)
             self._note(f"removing parts of a deleted or unfinished dataset from {', '.join(workers)}: {dataset}")
             for worker in workers:
@@ -429,10 +431,12 @@ def _describe_parts(dataset: DatasetWritten, key: bytes, upkeep: PartUpkeep) -> 
     holder_indexes = dict[str, int]()
     part_holders = list[tuple[int, ...]]()
     for part in range(len(dataset.parts)):
-        holders = [worker for worker in upkeep.places.givers(dataset.id, part, facts) if upkeep.know(worker)]
+        holders = [
+            worker for worker in upkeep.places.readable_holders(dataset.id, part, facts) if upkeep.find_worker(worker)
+        ]
         holders.sort(key=lambda worker: worker not in upkeep.present)
         part_holders.append(tuple([holder_indexes.setdefault(worker, len(holder_indexes)) for worker in holders]))
-    all_holders = [holder for holder in map(upkeep.know, holder_indexes) if holder is not None]
+    all_holders = [holder for holder in map(upkeep.find_worker, holder_indexes) if holder is not None]
     return wire.DatasetFound(dataset.id, dataset.written_ms, key, tuple(facts), tuple(all_holders), tuple(part_holders))
 
 
@@ -445,5 +449,5 @@ def _summarize(dataset: DatasetWritten, upkeep: PartUpkeep) -> wire.SeenDataset:
     return wire.SeenDataset(dataset.name, dataset.written_ms, len(dataset.parts), size, dataset.replicas, min_replicas)
 
 
-def _unknown(name: str) -> str:
+def _no_such_dataset_message(name: str) -> str:
     return f"no dataset {name}: 'mrcore cluster ls' lists the existing datasets"

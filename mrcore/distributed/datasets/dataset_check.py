@@ -15,7 +15,7 @@ from mrcore.base.notes import note
 from mrcore.distributed.datasets.part_upkeep import AWAY_S
 from mrcore.distributed.driver.question import ask
 from mrcore.errors import InputError
-from mrcore.transfer.remote_reader import CUT, DataConnection
+from mrcore.transfer.remote_reader import CONNECTION_ERRORS, DataConnection
 from mrcore.wire.dataset_messages import DatasetFound, FindDataset, Holder, list_name
 from mrcore.wire.fetch_messages import Kind
 
@@ -32,7 +32,7 @@ _REPAIR_BYTES_PER_S = 10 << 20  # the slowest repair rate that the timeout allow
 _RANGE_BYTES = 64 << 20  # per request; small enough for a slow disk to read before the connection times out
 _WORKERS_AT_ONCE = 64
 _PAUSE_S_MAX = 5.0
-_TELL_S = 5.0
+_FIRST_NOTE_S = 5.0
 
 State = Literal["intact", "damaged", "unreachable"]
 Replicas = dict[Holder, State]
@@ -117,7 +117,7 @@ def _await_repairs(
     timeout_s = REPAIR_S + largest / _REPAIR_BYTES_PER_S
     deadline = time.monotonic() + timeout_s
     pause_s = 0.25
-    next_note = time.monotonic() + _TELL_S
+    next_note = time.monotonic() + _FIRST_NOTE_S
     while goals and time.monotonic() < deadline:
         if time.monotonic() > next_note:
             note(f"dataset {name}: waiting for repairs: {len(goals):,} of {len(dataset.parts):,} parts")
@@ -161,7 +161,7 @@ def _verify_on(holder: Holder, dataset: DatasetFound, numbers: Sequence[int]) ->
         if len(states) == len(numbers):
             break
         with (
-            contextlib.suppress(*CUT),
+            contextlib.suppress(*CONNECTION_ERRORS),
             contextlib.closing(DataConnection(address, list_name(dataset.dataset), dataset.key)) as connection,
         ):
             for number in numbers[len(states) :]:

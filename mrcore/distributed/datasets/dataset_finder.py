@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from mrcore.distributed.driver.driver_job import Cluster
 
 ANSWER_S = 30.0
-PATIENCE_S = 30.0
+MISSING_PARTS_WAIT_S = 30.0
 """How long to wait for missing parts. A worker that has just started reports its parts after two seconds."""
 _PAUSE_S = 0.5
 _PIECE_BYTES = 1 << 20
@@ -40,13 +40,13 @@ def find_parts(cluster: Cluster, place: bytes, *, is_raw: bool = False) -> list[
     """
     name, _, pattern = os.fsdecode(place).partition("/")
     dataset = _find(cluster, name)
-    numbers = [number for number, part in enumerate(dataset.parts) if _is_in(part.name, pattern.rstrip("/"))]
+    numbers = [number for number, part in enumerate(dataset.parts) if _matches_part(part.name, pattern.rstrip("/"))]
     if not numbers:
         raise InputError(f"no part {pattern} in dataset {name}" if pattern else f"dataset {name} has no parts")
-    return [_remote(name, dataset, number, is_raw=is_raw) for number in numbers]
+    return [_part_as_remote_file(name, dataset, number, is_raw=is_raw) for number in numbers]
 
 
-def _is_in(name: str, pattern: str) -> bool:
+def _matches_part(name: str, pattern: str) -> bool:
     """Returns whether a pattern is empty, or matches a part's name or one of its parent directories."""
     return pattern in ("", name) or fnmatch.fnmatchcase(name, pattern) or fnmatch.fnmatchcase(name, f"{pattern}/*")
 
@@ -54,7 +54,7 @@ def _is_in(name: str, pattern: str) -> bool:
 def _find(cluster: Cluster, name: str) -> DatasetFound:
     """Looks up a dataset, and waits a limited time for every part to have a holder."""
     check_name(name)
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + MISSING_PARTS_WAIT_S
     while True:
         dataset = ask(cluster, FindDataset(name), DatasetFound, ANSWER_S)
         if dataset.error:
@@ -70,7 +70,7 @@ def _find(cluster: Cluster, name: str) -> DatasetFound:
         time.sleep(_PAUSE_S)
 
 
-def _remote(name: str, dataset: DatasetFound, number: int, *, is_raw: bool) -> FoundFile:
+def _part_as_remote_file(name: str, dataset: DatasetFound, number: int, *, is_raw: bool) -> FoundFile:
     """Returns one part of a dataset as a remote input file that can be read from any of its holders."""
     part = dataset.parts[number]
     holders = [dataset.holders[index] for index in dataset.places[number]]
@@ -112,7 +112,7 @@ def copy_dataset(cluster: Cluster, name: str, folder: bytes) -> int:
             path = os.path.join(staging, os.fsencode(part.name))
             with writing(path):
                 os.makedirs(os.path.dirname(path), exist_ok=True)
-            size += _copy_part(_remote(name, dataset, number, is_raw=True).file, part.check, path)
+            size += _copy_part(_part_as_remote_file(name, dataset, number, is_raw=True).file, part.check, path)
         publish(staging, folder)
     except BaseException:
         remove_tree(staging, ignore_errors=True)

@@ -32,8 +32,8 @@ if TYPE_CHECKING:
     from mrcore.distributed.driver.driver_job import Cluster
 
 ANSWER_S = 30.0
-CLAIM_AGAIN_S = 10.0
-LAST_S = 3.0
+CLAIM_RENEWAL_S = 10.0
+CLEANUP_TIMEOUT_S = 3.0
 PAUSE_S = 0.5
 WORKERS_S = 15.0
 """How long a driver waits for the first worker."""
@@ -92,9 +92,9 @@ class DatasetWriter:
         self._is_over = threading.Event()
         self._claim = ClaimDataset(name, self._dataset, replaces)
         self._is_written = False
-        self._claimed = self._ask_for_name()
+        self._claimed = self._claim_name()
 
-    def _ask_for_name(self) -> DatasetClaimed:
+    def _claim_name(self) -> DatasetClaimed:
         """Takes or renews the claim on the dataset's name. Raises OutputExistsError if it is taken."""
         claimed = ask(self._cluster, self._claim, DatasetClaimed, ANSWER_S)
         if claimed.error:
@@ -108,15 +108,15 @@ class DatasetWriter:
     def __exit__(self, *error: object) -> None:
         self._is_over.set()
         if not self._is_written:  # otherwise the coordinator would hold the claim for half a minute
-            self._say(msgspec.structs.replace(self._claim, is_over=True), DatasetClaimed)
+            self._send_best_effort(msgspec.structs.replace(self._claim, is_over=True), DatasetClaimed)
 
     def take_back(self) -> None:
         """Removes the dataset if it was committed, and releases the name."""
         if self._is_written:
-            self._say(RemoveDataset(self._name, self._dataset), DatasetRemoved)
+            self._send_best_effort(RemoveDataset(self._name, self._dataset), DatasetRemoved)
         self.__exit__()
 
-    def _say(self, message: ClaimDataset | RemoveDataset, answer: type) -> None:
+    def _send_best_effort(self, message: ClaimDataset | RemoveDataset, answer: type) -> None:
         """Sends a cleanup message with a short timeout, and ignores errors.
 
         A coordinator that cannot be reached now expires the claim by itself, so the caller need not wait long.
@@ -124,16 +124,16 @@ class DatasetWriter:
 
         def send() -> None:
             with contextlib.suppress(MrcoreError):
-                ask(self._cluster, message, answer, LAST_S)
+                ask(self._cluster, message, answer, CLEANUP_TIMEOUT_S)
 
         thread = threading.Thread(target=send, name="dataset-end", daemon=True)
         thread.start()
-        thread.join(LAST_S)
+        thread.join(CLEANUP_TIMEOUT_S)
 
     def _keep_claim(self) -> None:
-        while not self._is_over.wait(CLAIM_AGAIN_S):
+        while not self._is_over.wait(CLAIM_RENEWAL_S):
             with contextlib.suppress(MrcoreError):  # the commit will report the problem
-                self._claimed = self._ask_for_name()
+                self._claimed = self._claim_name()
 
     def write(self, parts: Sequence[PartSource], *, is_trial: bool = False) -> int:
         """Writes and commits the dataset, and returns its size in bytes.
@@ -172,7 +172,7 @@ class DatasetWriter:
             if time.monotonic() >= deadline:
                 raise MrcoreError("no worker is available to store a dataset: start one with 'mrcore worker'")
             time.sleep(PAUSE_S)
-            self._claimed = self._ask_for_name()
+            self._claimed = self._claim_name()
         upload = send_part(self._claimed.holders, self._dataset, self._claimed.key, number, part.path, self._is_over)
         return PartFacts(part.name, upload.size, upload.check, part.packing)
 

@@ -27,7 +27,7 @@ class Orphans:
         self._since: dict[str, float] = {}
         self._foreign: dict[tuple[str, str], None] = {}  # (worker, dataset) pairs that were already logged
 
-    def leave(self, worker: str, dataset: str) -> None:
+    def warn_foreign(self, worker: str, dataset: str) -> None:
         """Logs, once, that a worker holds parts of another cluster's dataset."""
         if (worker, dataset) not in self._foreign and len(self._foreign) < FOREIGN_MAX:
             self._foreign[worker, dataset] = None
@@ -36,7 +36,7 @@ class Orphans:
                 "belong to this cluster, start the coordinator with its earlier --state directory"
             )
 
-    def look(self, unknown: Iterable[str], now: float) -> list[str]:
+    def find_expired(self, unknown: Iterable[str], now: float) -> list[str]:
         """Returns the datasets that have been orphaned long enough for their parts to be deleted.
 
         Args:

@@ -12,7 +12,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from mrcore.base.ids import job_of_step
-from mrcore.distributed.contained import told
+from mrcore.distributed.contained import describe_exception
 from mrcore.distributed.datasets.part_port import PartPort
 from mrcore.distributed.datasets.part_scrubber import PartScrubber
 from mrcore.distributed.datasets.part_store import PartStore
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 
 THREADS = 4  # parts created concurrently
 PIECE_BYTES = 1 << 20
-REST_S = 5.0
+HOUSEKEEPING_INTERVAL_S = 5.0
 CLAIMED_S = 600.0
 """Uploads to a dataset are refused this long after its last claim. If it has no parts here, it is forgotten."""
 
@@ -73,7 +73,7 @@ class PartAgent:
     ) -> None:
         self._jobs = os.path.join(folder, b"jobs")
         self._addresses = addresses
-        self._say = report
+        self._report = report
         self._store = PartStore(
             os.path.join(folder, b"datasets"),
             disk,
@@ -86,45 +86,45 @@ class PartAgent:
             self._port.serve(dataset, key)
         self._scrubber = PartScrubber(self._store, scrub_s)
         self._threads = ThreadPoolExecutor(THREADS, "mrcore-parts")
-        self._making: dict[tuple[str, int], None] = {}
+        self._in_progress: dict[tuple[str, int], None] = {}
         self._claimed: dict[str, float] = {}  # the time of the last claim of each dataset being written
-        self._next_rest = 0.0
+        self._next_housekeeping = 0.0
         self._is_over = threading.Event()
 
     @property
     def held_bytes(self) -> int | None:
         """The total size of the stored parts in bytes, or None while any part is being written."""
-        return None if self._making else self._store.held_bytes
+        return None if self._in_progress else self._store.held_bytes
 
-    def tell_all(self) -> None:
+    def report_all_parts(self) -> None:
         """Reports all stored parts to a coordinator that does not know of them yet."""
-        self._threads.submit(self._store.tell, self._say_all)
+        self._threads.submit(self._store.with_all_parts, self._send_part_list)
 
-    def _say_all(self, parts: Sequence[HeldPart]) -> None:
+    def _send_part_list(self, parts: Sequence[HeldPart]) -> None:
         """Sends the full list of parts in one or more messages, of which the first resets the coordinator's list."""
         for start in range(0, max(1, len(parts)), HELD_MAX):
-            self._say(PartsHeld(not start, tuple(parts[start : start + HELD_MAX])))
+            self._report(PartsHeld(not start, tuple(parts[start : start + HELD_MAX])))
 
-    def take(self, order: DatasetOrder) -> None:
+    def handle_order(self, order: DatasetOrder) -> None:
         """Schedules an order from the coordinator. Ignores an order for a part that is already being created."""
         if isinstance(order, LinkPart | CopyPart):
-            if (order.dataset, order.part) in self._making:
+            if (order.dataset, order.part) in self._in_progress:
                 return
-            self._making[order.dataset, order.part] = None
+            self._in_progress[order.dataset, order.part] = None
         if isinstance(order, TakeParts) and order.is_written:
-            self._port.shut(order.dataset)
+            self._port.refuse_uploads(order.dataset)
             if not self._store.has_any(order.dataset):
                 return
         elif isinstance(order, TakeParts):
             self._claimed[order.dataset] = time.monotonic()
             self._port.open(order.dataset)
-        self._threads.submit(self._carry_out, order)
+        self._threads.submit(self._execute_order, order)
 
-    def rest(self) -> None:
+    def run_housekeeping(self) -> None:
         """Cleans up abandoned uploads and expired claims, and starts the scrubber. Cheap to call often."""
-        if time.monotonic() >= self._next_rest:
-            self._next_rest = time.monotonic() + REST_S
-            self._threads.submit(self._port.rest)
+        if time.monotonic() >= self._next_housekeeping:
+            self._next_housekeeping = time.monotonic() + HOUSEKEEPING_INTERVAL_S
+            self._threads.submit(self._port.discard_idle_uploads)
             if self._store.keys():
                 self._scrubber.start()
             expired = [
@@ -132,18 +132,18 @@ class PartAgent:
             ]
             for dataset in expired:
                 del self._claimed[dataset]
-                self._port.shut(dataset)
+                self._port.refuse_uploads(dataset)
                 if not self._store.has_any(dataset):
-                    self._threads.submit(self._carry_out, DropParts(dataset))
+                    self._threads.submit(self._execute_order, DropParts(dataset))
 
     def close(self) -> None:
         """Stops all background work and discards incomplete parts. Stored parts are kept."""
         self._is_over.set()
         self._scrubber.close()
         self._threads.shutdown(cancel_futures=True)
-        self._port.rest(0.0)
+        self._port.discard_idle_uploads(0.0)
 
-    def nearer(self, reference: bytes) -> bytes:
+    def prefer_local_replica(self, reference: bytes) -> bytes:
         """Returns a remote file reference that prefers this worker's replica, if the file is a part stored here."""
         file = find_remote(reference)
         if file is None or not file.hosts:
@@ -157,7 +157,7 @@ class PartAgent:
 
     # ---- on the thread pool --------------------------------------------------------------------
 
-    def _carry_out(self, order: DatasetOrder) -> None:
+    def _execute_order(self, order: DatasetOrder) -> None:
         """Deletes parts, stores a key, or links or copies a part. Reports a failure to create a part."""
         if isinstance(order, DropParts):
             if not order.parts:
@@ -173,10 +173,10 @@ class PartAgent:
                 self._link(order, facts) if isinstance(order, LinkPart) else self._copy(order, facts)
         except Exception as error:  # whatever the cause, another worker must create the part
             if part >= 0:
-                self._say(PartGone(order.dataset, part, clipped(told(error), TEXT_MAX)))
-                self._store.say_again(order.dataset, part)  # after a failed repair, the corrupt replica is still here
+                self._report(PartGone(order.dataset, part, clipped(describe_exception(error), TEXT_MAX)))
+                self._store.report_part(order.dataset, part)  # after a failed repair, the corrupt replica is still here
         finally:
-            self._making.pop((order.dataset, part), None)
+            self._in_progress.pop((order.dataset, part), None)
 
     def _link(self, order: LinkPart, facts: HeldPart) -> None:
         """Hard-links a task's output into the store as a part."""
@@ -187,7 +187,7 @@ class PartAgent:
 
     def _copy(self, order: CopyPart, facts: HeldPart) -> None:
         """Downloads a part from its holders, unless the local replica already has the right bytes."""
-        if self._store.mend(facts):
+        if self._store.repair_in_place(facts):
             return
         if not order.sources:
             raise InputError("no worker serves the part")

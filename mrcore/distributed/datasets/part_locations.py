@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from mrcore.wire.dataset_messages import DatasetNews
 
 BLOCK = 64  # parts per ring entry
-FOUND_S = 60.0
+LOOKUP_CACHE_S = 60.0
 """How long the result of a lookup is cached."""
 
 
@@ -43,11 +43,11 @@ class PartLocations:
         self._me = me
         self._own = OwnEntries(node, me.name)
         # The lookup time and the holders' addresses, by file list and part number.
-        self._found: dict[tuple[str, int], tuple[float, tuple[str, ...]]] = {}
+        self._lookups: dict[tuple[str, int], tuple[float, tuple[str, ...]]] = {}
 
     # ---- publishing -----------------------------------------------------------------------
 
-    def hear(self, news: DatasetNews) -> None:
+    def record_report(self, news: DatasetNews) -> None:
         """Updates this worker's ring entries from a report that it sends to the coordinator."""
         if isinstance(news, PartGone):
             self._own.drop(_entry_of(list_name(news.dataset), news.part), news.part)
@@ -64,9 +64,9 @@ class PartLocations:
         if not order.parts:
             self._own.forget(f"{name}.")
 
-    def look_after(self) -> None:
+    def publish_due(self) -> None:
         """Writes the entries that are due to the ring. It may be called several times a second."""
-        self._own.look_after(is_wanted=True)
+        self._own.publish_due(is_wanted=True)
 
     # ---- lookups ---------------------------------------------------------------------------
 
@@ -81,7 +81,7 @@ class PartLocations:
         def on_read(file: RemoteFile, result: EndRead) -> None:
             nonlocal remaining
             remaining -= 1
-            self._take(file, result)
+            self._cache_lookup(file, result)
             if not remaining:
                 then()
 
@@ -95,11 +95,11 @@ class PartLocations:
         """Returns whether a file is a part with no live holder, according to gossip, and no cached lookup."""
         if not file.hosts or not self._node.ring.number:
             return False
-        looked_up_at, _ = self._found.get((file.list, file.number), (0.0, ()))
+        looked_up_at, _ = self._lookups.get((file.list, file.number), (0.0, ()))
         alive = {address for worker in self._node.workers.values() for address in worker.addresses}
-        return time.monotonic() - looked_up_at > FOUND_S and alive.isdisjoint(file.addresses)
+        return time.monotonic() - looked_up_at > LOOKUP_CACHE_S and alive.isdisjoint(file.addresses)
 
-    def _take(self, file: RemoteFile, result: EndRead) -> None:
+    def _cache_lookup(self, file: RemoteFile, result: EndRead) -> None:
         """Caches the holder addresses that a ring lookup returned for a part, and evicts expired lookups."""
         try:
             holders = {} if result.state is None else decode_entry(result.state)[0].value()
@@ -107,13 +107,15 @@ class PartLocations:
             return
         values = [value for value in sorted(holders.get(file.number, ()), key=repr) if isinstance(value, tuple)]
         addresses = tuple([str(address) for value in values for address in value[1:]])
-        self._found = {key: lookup for key, lookup in self._found.items() if time.monotonic() - lookup[0] <= FOUND_S}
-        self._found[file.list, file.number] = time.monotonic(), addresses
+        self._lookups = {
+            key: lookup for key, lookup in self._lookups.items() if time.monotonic() - lookup[0] <= LOOKUP_CACHE_S
+        }
+        self._lookups[file.list, file.number] = time.monotonic(), addresses
 
-    def nearer(self, reference: bytes) -> bytes:
+    def add_found_holders(self, reference: bytes) -> bytes:
         """Returns a part's reference with any holder addresses found in the ring put first."""
         file = find_remote(reference)
-        if file is None or not (addresses := self._found.get((file.list, file.number), (0.0, ()))[1]):
+        if file is None or not (addresses := self._lookups.get((file.list, file.number), (0.0, ()))[1]):
             return reference
         return file._replace(addresses=tuple(dict.fromkeys((*addresses, *file.addresses)))).reference()
 

@@ -27,23 +27,25 @@ class PartPlaces:
         """Returns the names of the workers that have a replica of a part, intact or not."""
         return tuple(self._holders.get(dataset, {}).get(part, ()))
 
-    def sound(self, dataset: str, part: int, parts: Sequence[PartFacts]) -> tuple[str, ...]:
+    def intact_holders(self, dataset: str, part: int, parts: Sequence[PartFacts]) -> tuple[str, ...]:
         """Returns the workers with an intact replica of a part. ``parts`` has the expected sizes and checksums."""
         holders = self._holders.get(dataset, {}).get(part, {})
-        return tuple([worker for worker, replica in holders.items() if replica is None or is_sound(replica, parts)])
+        return tuple(
+            [worker for worker, replica in holders.items() if replica is None or replica_matches(replica, parts)]
+        )
 
-    def givers(self, dataset: str, part: int, parts: Sequence[PartFacts]) -> tuple[str, ...]:
+    def readable_holders(self, dataset: str, part: int, parts: Sequence[PartFacts]) -> tuple[str, ...]:
         """Returns the workers to read a part from: first those with intact replicas, then those with corrupt ones.
 
         If all replicas are corrupt, each may have the only good copy of some block. A worker whose replica has
         different contents altogether is excluded, because it would serve wrong bytes.
         """
         holders = self._holders.get(dataset, {}).get(part, {})
-        intact = self.sound(dataset, part, parts)
+        intact = self.intact_holders(dataset, part, parts)
         damaged = [
             worker
             for worker, replica in holders.items()
-            if replica is not None and is_sound(replica, parts, is_damaged=True)
+            if replica is not None and replica_matches(replica, parts, is_damaged=True)
         ]
         return *intact, *damaged
 
@@ -83,7 +85,7 @@ class PartPlaces:
         del self.counts[worker]
 
 
-def is_sound(replica: HeldPart, parts: Sequence[PartFacts], *, is_damaged: bool = False) -> bool:
+def replica_matches(replica: HeldPart, parts: Sequence[PartFacts], *, is_damaged: bool = False) -> bool:
     """Returns whether a replica has its part's size and checksum, and is intact (or, with ``is_damaged``, corrupt)."""
     expected = parts[replica.part]
     return (replica.size_bytes, replica.check, replica.is_damaged) == (expected.size_bytes, expected.check, is_damaged)

@@ -17,7 +17,7 @@ import time
 from mrcore.errors import BudgetError, CorruptionError, DiskFullError, InputError, ProtocolError
 from mrcore.storage.outputs.checked_parts import BLOCK_BYTES
 from mrcore.wire.dataset_messages import PARTS_MAX, HeldPart, list_name
-from mrcore.wire.fetch_messages import WHOLE, Kind, Store, bytes_behind
+from mrcore.wire.fetch_messages import WHOLE, Kind, Store, answer_body_size
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -33,7 +33,7 @@ IDLE_S = 60.0
 """An upload that is idle for this long counts as abandoned, and its partial file is deleted."""
 UPLOADS_MAX = 256  # concurrent uploads
 BUSY_MS = 500
-_BYTES = 256  # the number of distinct byte values
+_BYTE_VALUES = 256  # the number of distinct byte values
 
 
 class PartPort:
@@ -55,13 +55,13 @@ class PartPort:
 
     def serve(self, dataset: str, key: bytes) -> None:
         """Starts serving a dataset's parts. Uploads are also accepted while the dataset is open."""
-        self._server.serve_by(list_name(dataset), key, functools.partial(self._answer, dataset=dataset))
+        self._server.serve_by(list_name(dataset), key, functools.partial(self._handle_request, dataset=dataset))
 
     def open(self, dataset: str) -> None:
         """Allows drivers to upload parts of a dataset."""
         self._open[dataset] = None
 
-    def shut(self, dataset: str) -> None:
+    def refuse_uploads(self, dataset: str) -> None:
         """Stops accepting uploads to a dataset, including those in progress."""
         self._open.pop(dataset, None)
 
@@ -69,7 +69,7 @@ class PartPort:
         """Stops serving and accepting parts of a dataset."""
         self._server.forget(list_name(dataset))
 
-    def rest(self, idle_s: float = IDLE_S) -> None:
+    def discard_idle_uploads(self, idle_s: float = IDLE_S) -> None:
         """Deletes the partial files of uploads that have been idle for ``idle_s`` seconds."""
         with self._lock:
             idle_keys = [
@@ -80,14 +80,14 @@ class PartPort:
             if writer is not None:
                 self._store.abandon(dataset, writer)
 
-    def _answer(self, out: Outgoing, end: ServerEnd, request: Request, dataset: str) -> None:
+    def _handle_request(self, out: Outgoing, end: ServerEnd, request: Request, dataset: str) -> None:
         """Handles one request: stores an uploaded piece, sends a range of a part, or counts a byte value in it."""
         if isinstance(request.asked, Store):
-            out.put(end.answer(request, 0, *self._take(dataset, request.asked)))
+            out.put(end.answer(request, 0, *self._store_piece(dataset, request.asked)))
             return out.flush()
         fetch = request.fetch
         (number, *others) = request.fetch.names
-        if others or not number.isdecimal() or int(number) >= PARTS_MAX or fetch.partition >= _BYTES:
+        if others or not number.isdecimal() or int(number) >= PARTS_MAX or fetch.partition >= _BYTE_VALUES:
             raise InputError("the request does not name a valid part of the dataset")
         has_begun = False
         try:
@@ -101,7 +101,7 @@ class PartPort:
                     has_begun = True
                     out.put(piece)
         except (CorruptionError, InputError) as error:
-            self._store.doubt(dataset, int(number), error)
+            self._store.mark_corrupt(dataset, int(number), error)
             if has_begun:
                 out.flush()  # send the verified bytes, so that the reader can resume after them
                 raise
@@ -110,7 +110,7 @@ class PartPort:
 
     # ---- parts that drivers send ------------------------------------------------------------------
 
-    def _take(self, dataset: str, piece: Store) -> tuple[Kind, int]:
+    def _store_piece(self, dataset: str, piece: Store) -> tuple[Kind, int]:
         """Appends an uploaded piece to its part, and returns the kind and value of the reply.
 
         A piece with a checksum completes the part.
@@ -153,7 +153,7 @@ class PartPort:
 def _pieces(file: CheckedFile, fetch: Fetch) -> Iterator[int | memoryview]:
     """Yields the result of a read request: one count of a byte value, or the requested range block by block."""
     offset = fetch.offset
-    stop = fetch.offset + bytes_behind(file.size, fetch.offset, fetch.bytes_max)
+    stop = fetch.offset + answer_body_size(file.size, fetch.offset, fetch.bytes_max)
     if fetch.partition != WHOLE:
         yield file.count(fetch.partition, offset, stop)
         return

@@ -59,7 +59,7 @@ class PartScrubber:
         pause_s = 0.0
         while not self._is_over.wait(pause_s):
             parts: list[HeldPart] = []
-            self._store.tell(parts.extend)
+            self._store.with_all_parts(parts.extend)
             interval_s = self._interval_s or default_interval_s(sum(map(_cost, parts)))
             for part in parts:
                 if not part.is_damaged and not self._is_over.is_set() and self._is_due(part, interval_s):
@@ -84,7 +84,7 @@ class PartScrubber:
                     if self._is_over.wait(file.read_into(buffer, offset) / PEAK_BYTES_PER_S):
                         return
         except (CorruptionError, InputError) as error:
-            self._store.doubt(part.dataset, part.part, error)
+            self._store.mark_corrupt(part.dataset, part.part, error)
         except (MrcoreError, MemoryError):  # not the part's fault, such as too many open files
             return
         else:

@@ -15,7 +15,7 @@ from mrcore.errors import DiskFullError, MrcoreError, ProtocolError, shown
 from mrcore.storage.inputs.mapped import open_input
 from mrcore.storage.inputs.remote_files import read_at
 from mrcore.transfer.connection_pool import keep_connection, take_connection
-from mrcore.transfer.remote_reader import CUT, SILENCE_S, DataConnection
+from mrcore.transfer.remote_reader import CONNECTION_ERRORS, SILENCE_S, DataConnection
 from mrcore.wire.dataset_messages import list_name
 from mrcore.wire.fetch_messages import PIECE_BYTES_MAX, Kind
 
@@ -26,10 +26,10 @@ if TYPE_CHECKING:
     from mrcore.wire.dataset_messages import Holder
 
 READ_BYTES = 18 * PIECE_BYTES_MAX  # about a MiB
-AHEAD = 32  # the limit on unacknowledged pieces
+UNACKNOWLEDGED_MAX = 32  # the limit on unacknowledged pieces
 SYNC_S = 300.0
 """How long a worker may take to sync a completed part to disk."""
-PATIENCE_S = 30.0
+UPLOAD_RETRY_S = 30.0
 _PAUSE_S = 0.5
 
 
@@ -64,10 +64,10 @@ def send_part(
             except DiskFullError as error:
                 addresses.remove(address)
                 last_error = error
-            except CUT as error:
+            except CONNECTION_ERRORS as error:
                 last_error = MrcoreError(f"cannot send {shown(path)} to the worker at {address}: {error}: see its log")
                 # The timeout starts at the first failure, because a large part may take longer than it to send.
-                deadline = min(deadline, time.monotonic() + PATIENCE_S)
+                deadline = min(deadline, time.monotonic() + UPLOAD_RETRY_S)
         if addresses and time.monotonic() >= deadline:
             break
         time.sleep(_PAUSE_S if addresses else 0)
@@ -78,7 +78,7 @@ def _send(address: str, dataset: str, key: bytes, number: int, path: bytes, is_o
     """Uploads a file to one address, on a pooled connection if that works and otherwise on a new one."""
     connection = take_connection(address, list_name(dataset))
     if connection is not None:
-        with contextlib.suppress(*CUT):  # the worker closes idle connections
+        with contextlib.suppress(*CONNECTION_ERRORS):  # the worker closes idle connections
             return _send_on(connection, address, dataset, number, path, is_over)
     return _send_on(DataConnection(address, list_name(dataset), key), address, dataset, number, path, is_over)
 
@@ -99,17 +99,17 @@ def _send_on(
             check.update(piece)
             size = size + len(piece)
             unacknowledged = unacknowledged + 1
-            if unacknowledged > AHEAD:
-                _take_answer(connection, address)
+            if unacknowledged > UNACKNOWLEDGED_MAX:
+                _await_acknowledgement(connection, address)
                 unacknowledged -= 1
         connection.give(number, upload, size, b"", check.digest())
-        connection.wait_longer(SYNC_S)
+        connection.set_timeout(SYNC_S)
         for _ in range(unacknowledged + 1):
-            _take_answer(connection, address)
+            _await_acknowledgement(connection, address)
     except BaseException:
         connection.close()
         raise
-    connection.wait_longer(SILENCE_S)
+    connection.set_timeout(SILENCE_S)
     keep_connection(address, list_name(dataset), connection)
     return SentPart(size, check.digest())
 
@@ -123,7 +123,7 @@ def _pieces(path: bytes) -> Iterator[bytes]:
                 yield data[start : start + PIECE_BYTES_MAX]
 
 
-def _take_answer(connection: DataConnection, address: str) -> None:
+def _await_acknowledgement(connection: DataConnection, address: str) -> None:
     """Reads the reply to one piece, and raises an error unless the worker stored it."""
     answer = connection.answer()
     if answer.kind is Kind.FULL:

@@ -28,14 +28,14 @@ SETTLED_S = 5.0
 """How long after the coordinator's start all live workers have registered. Until then, more may appear."""
 REFUSED_S = 30.0
 """How long a worker gets no orders after it has failed one."""
-MEND_S = 600.0
+REPAIR_RETRY_S = 600.0
 """The delay before a worker retries a failed repair, which reads the whole part."""
 ORDERS_MAX = 256  # outstanding orders per worker, which executes a few at a time
-LOOKS_MAX = 5000  # parts checked per call, which takes about 10 ms
+PARTS_PER_PASS_MAX = 5000  # parts checked per call, which takes about 10 ms
 SOURCES_MAX = 8
 
 
-class Wanted:
+class ReplicationTarget:
     """The desired parts and replica count of a committed or pending dataset.
 
     Attributes:
@@ -48,14 +48,14 @@ class Wanted:
         self.replicas = replicas
         self.parts = parts
         self.due: dict[int, None] = {}
-        self.stir_all()
+        self.mark_all_due()
 
-    def stir(self, part: int) -> None:
+    def mark_due(self, part: int) -> None:
         """Schedules a check of a part whose state has changed."""
         if part < len(self.parts):
             self.due[part] = None
 
-    def stir_all(self) -> None:
+    def mark_all_due(self) -> None:
         """Schedules a check of every part."""
         self.due = dict.fromkeys(range(len(self.parts)))
 
@@ -75,7 +75,7 @@ class PartUpkeep:
     """
 
     def __init__(self, send_order: Callable[[str, DatasetOrder], None], now: float) -> None:
-        self._say = send_order
+        self._send_order = send_order
         self._began = now
         self.places = PartPlaces()
         self.present = dict[str, Holder]()
@@ -83,13 +83,13 @@ class PartUpkeep:
         self._away: dict[str, float] = {}  # when each departed worker left
         self._orders: dict[tuple[str, int], str] = {}  # the worker that is creating each (dataset, part)
         self._load: Counter[str] = Counter()  # the number of outstanding orders per worker
-        self._turn: deque[str] = deque()  # the available workers in round-robin order
+        self._round_robin: deque[str] = deque()  # the available workers in round-robin order
         self._refused: dict[str, float] = {}  # when each worker last failed an order
-        self._mending: dict[tuple[str, int, str], float] = {}  # when each (dataset, part, worker) repair was ordered
+        self._repairs: dict[tuple[str, int, str], float] = {}  # when each (dataset, part, worker) repair was ordered
 
     # ---- workers ---------------------------------------------------------------------------
 
-    def meet(self, present: dict[str, Holder], now: float) -> bool:
+    def update_workers(self, present: dict[str, Holder], now: float) -> bool:
         """Updates the set of available workers, and returns whether replication must be rechecked."""
         departed = [name for name in self.present if name not in present]
         self._away.update((name, now) for name in departed)
@@ -97,9 +97,9 @@ class PartUpkeep:
         has_changed = present != self.present
         if has_changed:
             self.present = present
-            self._turn = deque(sorted(present))
+            self._round_robin = deque(sorted(present))
         self._known |= present
-        self._mending = {replica: since for replica, since in self._mending.items() if now - since < MEND_S}
+        self._repairs = {replica: since for replica, since in self._repairs.items() if now - since < REPAIR_RETRY_S}
         for name in [name for name in self._away if name in present]:
             del self._away[name]
         for name in [name for name, since in self._away.items() if now - since >= AWAY_S]:
@@ -109,11 +109,11 @@ class PartUpkeep:
             has_changed = True
         return has_changed
 
-    def know(self, worker: str) -> Holder | None:
+    def find_worker(self, worker: str) -> Holder | None:
         """Returns a worker that is available or has left only recently, otherwise None."""
         return self._known.get(worker)
 
-    def begin_anew(self, worker: str) -> None:
+    def reset_worker(self, worker: str) -> None:
         """Forgets a worker's replicas and orders, because it is about to report all its parts again."""
         self.places.forget(worker)
         self._cancel(lambda name: name == worker)
@@ -151,7 +151,7 @@ class PartUpkeep:
         if (order.dataset, part) not in self._orders:
             self._orders[order.dataset, part] = worker
             self._load[worker] += 1
-            self._say(worker, order)
+            self._send_order(worker, order)
 
     def is_ordered(self, dataset: str, part: int) -> bool:
         """Returns whether an order to create a part is outstanding."""
@@ -163,11 +163,16 @@ class PartUpkeep:
 
     def copies(self, dataset: str, part: int, parts: Sequence[PartFacts]) -> int:
         """Returns the number of available hosts with an intact replica. ``parts`` has the expected checksums."""
-        holders = self.places.sound(dataset, part, parts)
+        holders = self.places.intact_holders(dataset, part, parts)
         return len({self.present[worker].host for worker in holders if worker in self.present})
 
-    def look_after(
-        self, target: Wanted, now: float, *, is_written: bool = True, make: Callable[[int], bool] = lambda part: False
+    def reconcile(
+        self,
+        target: ReplicationTarget,
+        now: float,
+        *,
+        is_written: bool = True,
+        make: Callable[[int], bool] = lambda part: False,
     ) -> list[int]:
         """Checks a batch of the parts that are due, ordering missing replicas and deleting surplus ones.
 
@@ -182,63 +187,65 @@ class PartUpkeep:
         required_hosts = min(target.replicas, self.hosts()) if is_settled else target.replicas
         missing = list[int]()
         awaits_reconnects = is_written and now - self._began < AWAY_S
-        for number in list(itertools.islice(target.due, LOOKS_MAX)):
+        for number in list(itertools.islice(target.due, PARTS_PER_PASS_MAX)):
             del target.due[number]
-            holders = self.places.sound(target.dataset, number, target.parts)
+            holders = self.places.intact_holders(target.dataset, number, target.parts)
             intact = [name for name in holders if name in self.present]
             all_holders = self.places.holders(target.dataset, number)
             bad = [name for name in all_holders if name in self.present and name not in intact]
             hosts = {self.present[name].host for name in intact}
             for worker in intact:  # after a successful repair, allow another one without delay
-                self._mending.pop((target.dataset, number, worker), None)
+                self._repairs.pop((target.dataset, number, worker), None)
             if intact and len(hosts) >= required_hosts:
                 for worker in bad:
                     self._remove(worker, target.dataset, number)
                 if len(intact) > target.replicas:
-                    self._thin_out(target.dataset, number, intact)
+                    self._remove_surplus_replica(target.dataset, number, intact)
                 continue
             target.due[number] = None  # requeue after the other parts
             if self.is_ordered(target.dataset, number):
                 continue
             if intact or (is_written and bad):
                 away_hosts = {
-                    holder.host for name in holders if name not in self.present and (holder := self.know(name))
+                    holder.host for name in holders if name not in self.present and (holder := self.find_worker(name))
                 }
                 can_repair = intact and bad  # a repair need not wait for other holders to reconnect
                 if (can_repair or not awaits_reconnects) and len(hosts | away_hosts) < required_hosts:
-                    self._copy(target, number, intact, bad, now)
+                    self._order_copy(target, number, intact, bad, now)
             elif not make(number):
                 missing.append(number)
         return missing
 
-    def _copy(self, target: Wanted, number: int, intact: list[str], bad: list[str], now: float) -> None:
+    def _order_copy(
+        self, target: ReplicationTarget, number: int, intact: list[str], bad: list[str], now: float
+    ) -> None:
         """Orders a replica on another host, preferring a worker with a bad replica over the next in rotation."""
         hosts = {self.present[name].host for name in intact}
-        repairable = [name for name in bad if (target.dataset, number, name) not in self._mending]
-        worker = next((name for name in repairable if self._is_able(name, hosts, now)), None)
+        repairable = [name for name in bad if (target.dataset, number, name) not in self._repairs]
+        worker = next((name for name in repairable if self._can_take_copy(name, hosts, now)), None)
         if worker is not None:
-            self._mending[target.dataset, number, worker] = now
-        for _ in range(len(self._turn) if intact and worker is None else 0):
-            self._turn.rotate(-1)
-            if self._turn[-1] not in bad and self._is_able(self._turn[-1], hosts, now):
-                worker = self._turn[-1]
+            self._repairs[target.dataset, number, worker] = now
+        for _ in range(len(self._round_robin) if intact and worker is None else 0):
+            self._round_robin.rotate(-1)
+            if self._round_robin[-1] not in bad and self._can_take_copy(self._round_robin[-1], hosts, now):
+                worker = self._round_robin[-1]
                 break
         if worker is None:
             return
         source_workers = [
-            name for name in self.places.givers(target.dataset, number, target.parts) if name in self.present
+            name for name in self.places.readable_holders(target.dataset, number, target.parts) if name in self.present
         ]
         sources = tuple([address for name in source_workers for address in self.present[name].addresses][:SOURCES_MAX])
         facts = target.parts[number]
         copy = CopyPart(target.dataset, target.key, number, facts.size_bytes, facts.check, sources)
         self.order(worker, copy, number)
 
-    def _is_able(self, worker: str, excluded_hosts: set[str], now: float) -> bool:
+    def _can_take_copy(self, worker: str, excluded_hosts: set[str], now: float) -> bool:
         """Returns whether a worker is neither overloaded, nor backing off after a failure, nor on an excluded host."""
         has_capacity = self._load[worker] < ORDERS_MAX and now - self._refused.get(worker, -REFUSED_S) >= REFUSED_S
         return has_capacity and self.present[worker].host not in excluded_hosts
 
-    def _thin_out(self, dataset: str, number: int, holders: list[str]) -> None:
+    def _remove_surplus_replica(self, dataset: str, number: int, holders: list[str]) -> None:
         """Deletes one replica: preferably one that shares its host with another, otherwise the newest."""
         hosts = Counter(self.present[worker].host for worker in holders)
         victim = next((worker for worker in reversed(holders) if hosts[self.present[worker].host] > 1), holders[-1])
@@ -246,4 +253,4 @@ class PartUpkeep:
 
     def _remove(self, worker: str, dataset: str, number: int) -> None:
         self.places.drop(worker, dataset, number)  # the worker will also report this
-        self._say(worker, DropParts(dataset, (number,)))
+        self._send_order(worker, DropParts(dataset, (number,)))

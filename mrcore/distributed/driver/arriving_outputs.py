@@ -16,8 +16,8 @@ from mrcore.distributed.driver.job_runs import shown_attempt
 from mrcore.engine.spec import WHOLE
 from mrcore.errors import MrcoreError
 from mrcore.storage.filesystem.files import publish
-from mrcore.storage.outputs.marked_folder import is_in
-from mrcore.storage.outputs.part_list import is_as_written, read_list
+from mrcore.storage.outputs.marked_folder import has_output
+from mrcore.storage.outputs.part_list import is_output_intact, read_list
 from mrcore.transfer.fetch_events import Input, ReportLost, input_of
 from mrcore.transfer.fetcher import Fetched, Fetcher
 from mrcore.transfer.served_file import is_output
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from mrcore.wire.driver_messages import OutputAt
 
 
-class OutputTaker(Protocol):
+class OutputListener(Protocol):
     """The callbacks through which the driver's job learns the outcome of each fetch."""
 
     def arrived(self, output: AttemptId) -> None:
@@ -43,16 +43,16 @@ class OutputTaker(Protocol):
         """Called when an output cannot be fetched now. Returns whether the job still needs it."""
         ...
 
-    def stuck(self, error: MrcoreError) -> None:
+    def on_fetch_error(self, error: MrcoreError) -> None:
         """Called after a fatal error that prevents this machine from receiving outputs."""
         ...
 
 
-class _Listed:
+class _MultipartOutput:
     """A fetched output that is a list of part files, some of which have not arrived yet."""
 
     def __init__(self, news: Fetched, parts: Iterable[str]) -> None:
-        self.news = news
+        self.list_file = news
         self.missing = set(parts)
         self.fetched = [news]
 
@@ -75,7 +75,7 @@ class ArrivingOutputs:
         self,
         folder: bytes,
         loop: EventLoop,
-        taker: OutputTaker,
+        taker: OutputListener,
         tls: ssl.SSLContext | None,
         *,
         sync: bool,
@@ -85,16 +85,16 @@ class ArrivingOutputs:
         self.fetched_bytes = 0
         self._folder = folder
         self._loop = loop
-        self._taker = taker
+        self._listener = taker
         self._tls = tls
         self._sync = sync
         self._fetchers: dict[str, Fetcher] = {}  # by step
-        self._listed: dict[AttemptId, _Listed] = {}
+        self._multipart: dict[AttemptId, _MultipartOutput] = {}
 
     def find(self, output: AttemptId, size: int) -> bool:
         """Returns whether a worker has put an output in the directory, and if so renames it after its task."""
         name = str(output).encode()
-        if not is_in(self._folder, name, size):
+        if not has_output(self._folder, name, size):
             return False
         publish(os.path.join(self._folder, name), self._path(output))
         return True
@@ -104,12 +104,12 @@ class ArrivingOutputs:
         file = message.file
         step = message.output.job
         if not file.addresses:  # an earlier run fetched it, and the file has since been deleted
-            self._taker.missed(message.output, LossReason.MISSING)
+            self._listener.missed(message.output, LossReason.MISSING)
             return
         if step not in self._fetchers:
 
             def on_event(event: Fetched | ReportLost | MrcoreError) -> None:
-                self._loop.soon(lambda: self._hear(event))
+                self._loop.soon(lambda: self._handle_fetch_event(event))
 
             key = b"" if message.key is None else message.key.key
             self._fetchers[step] = Fetcher(
@@ -121,7 +121,7 @@ class ArrivingOutputs:
         """Cancels all fetches of a step."""
         if (fetcher := self._fetchers.pop(step, None)) is not None:
             fetcher.close()
-        self._listed = {output: multipart for output, multipart in self._listed.items() if output.job != step}
+        self._multipart = {output: multipart for output, multipart in self._multipart.items() if output.job != step}
 
     def close(self) -> None:
         """Cancels all fetches."""
@@ -131,10 +131,10 @@ class ArrivingOutputs:
     def _path(self, output: AttemptId) -> bytes:
         return os.path.join(self._folder, output.task_name.encode())
 
-    def _hear(self, event: Fetched | ReportLost | MrcoreError) -> None:
+    def _handle_fetch_event(self, event: Fetched | ReportLost | MrcoreError) -> None:
         """Handles the arrival or loss of an output or one of its part files, or a fatal fetch error."""
         if isinstance(event, MrcoreError):
-            self._taker.stuck(event)
+            self._listener.on_fetch_error(event)
             return
         if isinstance(event, Fetched):
             self.fetched_bytes += event.size
@@ -143,21 +143,21 @@ class ArrivingOutputs:
         if output.job not in self._fetchers:
             return
         if isinstance(event, ReportLost):
-            if (multipart := self._listed.pop(output, None)) is not None:
+            if (multipart := self._multipart.pop(output, None)) is not None:
                 self._fetchers[output.job].forget(multipart.fetched)  # a new attempt will write different parts
-            if self._taker.missed(output, event.reason) and not part_marker:
-                self._fetchers[output.job].insist(event)
+            if self._listener.missed(output, event.reason) and not part_marker:
+                self._fetchers[output.job].retry_unreachable(event)
         elif not part_marker:
-            self._begin(output, event)
-        elif (multipart := self._listed.get(output)) is None:
+            self._on_output_fetched(output, event)
+        elif (multipart := self._multipart.get(output)) is None:
             self._fetchers[output.job].forget([event])  # the output has been lost meanwhile
         else:
             multipart.missing.discard(event.input.name)
             multipart.fetched.append(event)
             if not multipart.missing:
-                self._finish(output, self._listed.pop(output).news)
+                self._finish(output, self._multipart.pop(output).list_file)
 
-    def _begin(self, output: AttemptId, fetched: Fetched) -> None:
+    def _on_output_fetched(self, output: AttemptId, fetched: Fetched) -> None:
         """Publishes a fetched output. If it is a list of part files, fetches those first."""
         try:
             parts = read_list(fetched.path)
@@ -173,9 +173,9 @@ class ArrivingOutputs:
         names = [part.name for part in part_inputs]
         if not all(is_output(name) and name.startswith(f"{output}.part-") for name in names):
             self._fetchers[output.job].forget([fetched])
-            self._taker.missed(output, LossReason.CORRUPT)
+            self._listener.missed(output, LossReason.CORRUPT)
             return
-        self._listed[output] = _Listed(fetched, names)
+        self._multipart[output] = _MultipartOutput(fetched, names)
         self._fetchers[output.job].add(part_inputs)
 
     def _finish(self, output: AttemptId, fetched: Fetched) -> None:
@@ -185,10 +185,10 @@ class ArrivingOutputs:
         except MrcoreError as error:
             # After a reconnection, find_earlier() runs on another thread, and may already have renamed this output.
             if os.path.lexists(fetched.path) or not os.path.lexists(self._path(output)):
-                self._taker.stuck(error)
+                self._listener.on_fetch_error(error)
                 return
         self._fetchers[output.job].forget([fetched])
-        self._taker.arrived(output)
+        self._listener.arrived(output)
 
 
 def find_earlier(place: JobFiles, output: AttemptId, size: int, check: int) -> bool:
@@ -206,7 +206,7 @@ def find_earlier(place: JobFiles, output: AttemptId, size: int, check: int) -> b
         candidate = (
             attempt_path if os.path.lexists(attempt_path) else place.adopt(shown_attempt(output).job, output.task)
         )
-        if candidate is not None and is_as_written(candidate, size, check):
+        if candidate is not None and is_output_intact(candidate, size, check):
             with contextlib.suppress(MrcoreError):  # a concurrent fetch may have just published it
                 publish(candidate, path)
-    return os.path.lexists(path) and is_as_written(path, size, check)
+    return os.path.lexists(path) and is_output_intact(path, size, check)

@@ -28,7 +28,7 @@ It must be the same on all workers, because a task with less memory spills more 
 _DIGITS = 16
 
 
-def told_cost(extra_runs: int, workers: int) -> str:
+def describe_verification_cost(extra_runs: int, workers: int) -> str:
     """Returns a note on the cost of result verification, to show before the job starts.
 
     Args:
@@ -58,7 +58,7 @@ def check_targets(tasks: Sequence[TaskSpec]) -> None:
         raise UsageError("--verify-tasks needs a single output directory: write to one, or remove --verify-tasks")
 
 
-def hear_checks(
+def handle_verification_record(
     record: AnswerGiven | WorkerEvicted, tasks: StepTasks, job: JobLedger, reports: AttemptReports, watcher: Watcher
 ) -> None:
     """Reports a worker's eviction to the user, or updates the job's record for a result under verification.
@@ -69,15 +69,15 @@ def hear_checks(
     """
     attempt = AttemptId(record.job, record.stage, record.task, record.attempt)
     if isinstance(record, WorkerEvicted):
-        watcher.say(Noted("evicted", told_eviction(record, shown_attempt), shown_attempt(attempt)))
+        watcher.say(Noted("evicted", describe_eviction(record, shown_attempt), shown_attempt(attempt)))
         return
     tasks.last_answer = attempt
     agreeing_answers = agreeing(job.stages[record.stage].answers[record.task])[record.digest]
     if len(agreeing_answers) <= job.options.verify_tasks:  # otherwise its commit follows
-        reports.set_aside(attempt)
+        reports.discard_unverified(attempt)
 
 
-def told_eviction(record: WorkerEvicted, shown: Callable[[AttemptId], AttemptId] = lambda attempt: attempt) -> str:
+def describe_eviction(record: WorkerEvicted, shown: Callable[[AttemptId], AttemptId] = lambda attempt: attempt) -> str:
     """Returns one line of evidence against an evicted worker: the attempts, workers and digest prefixes.
 
     Args:

@@ -16,9 +16,9 @@ import msgspec
 
 from mrcore.base.ids import AttemptId, FailureClass, LossReason
 from mrcore.distributed.builds import own_build
-from mrcore.distributed.contained import told
+from mrcore.distributed.contained import describe_exception
 from mrcore.distributed.driver.arriving_outputs import ArrivingOutputs
-from mrcore.distributed.driver.checked_jobs import hear_checks
+from mrcore.distributed.driver.checked_jobs import handle_verification_record
 from mrcore.distributed.driver.job_runs import shown_attempt
 from mrcore.engine.spec import OTHER_VERSION
 from mrcore.errors import InputUnavailableError, MrcoreError, ProtocolError
@@ -49,7 +49,7 @@ if TYPE_CHECKING:
     from mrcore.scheduler.records import Record
 
 WARNINGS_MAX = 100
-FAULTS_TOLD_MAX = 5
+FAULT_WARNINGS_MAX = 5
 
 
 class Cluster(NamedTuple):
@@ -73,7 +73,7 @@ class Cluster(NamedTuple):
     verify_tasks: int = 0
     proves: bool = False
 
-    def led(self, message: wire.OutputAt) -> wire.OutputAt:
+    def apply_detours(self, message: wire.OutputAt) -> wire.OutputAt:
         """Returns an output's location with unreachable addresses replaced by the addresses of their tunnels."""
         primary, *copies = [
             tuple([self.detours.get(address, address) for address in addresses])
@@ -135,7 +135,8 @@ class DriverJob:
         self._latest: dict[tuple[str, int, int], AttemptId] = {}  # the most recently started attempt of each task
         self._blobs: dict[str, bytes] = {}  # each blob's local path, by blob name
         self._unwritten = b""
-        self._wanted: dict[AttemptId, list[Callable[[], None]]] = {}  # callbacks that wait for each requested output
+        # Callbacks that wait for each requested output.
+        self._requested_outputs: dict[AttemptId, list[Callable[[], None]]] = {}
         # Callbacks that wait for a lost output to be recomputed, by step and task.
         self._lost: dict[tuple[str, int], list[Callable[[], None]]] = {}
         self._arriving = ArrivingOutputs(folder, loop, self, cluster.tls, sync=sync, hedge=cluster.hedge)
@@ -170,7 +171,7 @@ class DriverJob:
         self._tasks[tasks.name] = tasks
         self._link.submit(tasks.name, submission)
 
-    def want(self, step: str, task: int, then: Callable[[], None]) -> None:
+    def request_output(self, step: str, task: int, then: Callable[[], None]) -> None:
         """Fetches the output of a finished task, and calls ``then`` once it has arrived.
 
         If the output is lost, the task is run again.
@@ -178,9 +179,9 @@ class DriverJob:
         output = self._committed(step, task)
         if output.attempt < 0:
             self._lost.setdefault((step, task), []).append(then)
-            self._ask_again(step, task)
+            self._request_recomputation(step, task)
             return
-        self._wanted.setdefault(output, []).append(then)
+        self._requested_outputs.setdefault(output, []).append(then)
         self._link.say(wire.WantOutput(output))
 
     def error_of(self, step: str) -> MrcoreError | None:
@@ -235,9 +236,9 @@ class DriverJob:
         self._opened.put(error)
         self._note_wait("", str(error))
         if is_rejection(error):
-            self.stuck(error)
+            self.on_fetch_error(error)
 
-    def stuck(self, error: MrcoreError) -> None:
+    def on_fetch_error(self, error: MrcoreError) -> None:
         """Fails all steps with the given error."""
         for step in self._steps.values():
             step.tasks.error = step.tasks.error or error
@@ -246,13 +247,15 @@ class DriverJob:
     def take(self, message: wire.ToDriver) -> None:
         """Handles a message from the coordinator. An error fails only this job, not the others in the process."""
         try:
-            self._take(message)
+            self._dispatch_message(message)
         except ProtocolError:  # the connection is unusable
             raise
         except Exception as error:  # a worker's result may be arbitrary bytes
-            self.stuck(MrcoreError(f"invalid message from the cluster: {told(error)}: see the workers' logs"))
+            self.on_fetch_error(
+                MrcoreError(f"invalid message from the cluster: {describe_exception(error)}: see the workers' logs")
+            )
 
-    def _take(self, message: wire.ToDriver) -> None:
+    def _dispatch_message(self, message: wire.ToDriver) -> None:
         match message:
             case wire.JobOpened():
                 self._opened.put(message)
@@ -262,17 +265,17 @@ class DriverJob:
                 self._send_unwritten()
                 for step in self._steps.values():
                     self._link.submit(step.tasks.name, step.submission)
-                for output in self._wanted:
+                for output in self._requested_outputs:
                     self._link.say(wire.WantOutput(output))
                 for lost_task in self._lost:
-                    self._ask_again(*lost_task)
+                    self._request_recomputation(*lost_task)
             case AskPiece():
                 data = b""
                 with contextlib.suppress(KeyError, OSError):  # an empty piece makes the coordinator refuse the step
                     data = read_piece(self._blobs[message.blob], message.offset, PIECE_BYTES)
                 self._link.say(BlobPiece(message.blob, message.offset, data))
             case wire.StepKnown():
-                self._learn(message)
+                self._load_snapshot(message)
             case wire.RecordWritten():
                 self._apply(decode_record(message.record))
             case wire.AttemptStarted():
@@ -286,21 +289,23 @@ class DriverJob:
                 is_speculative = message.is_speculative
                 self._reports.begin(message.attempt, message.worker, message.stamp, is_speculative=is_speculative)
             case wire.WorkerSaid():
-                self._hear(FROM_WORKER.decode(message.message), message.worker, message.stamp)
+                self._handle_worker_report(FROM_WORKER.decode(message.message), message.worker, message.stamp)
             case wire.OutputAt():
-                if message.output in self._wanted:
-                    self._arriving.fetch(self._cluster.led(message), is_result=self._writes_result(message.output.job))
+                if message.output in self._requested_outputs:
+                    self._arriving.fetch(
+                        self._cluster.apply_detours(message), is_result=self._writes_result(message.output.job)
+                    )
             case wire.JobLeft():
                 self.left.set()
             case wire.StepEnded() | wire.Refused() | wire.JobWaits():
-                self._take_end(message)
+                self._handle_step_status(message)
 
     def _writes_result(self, step: str) -> bool:
         """Returns whether a step's tasks write the job's final part files."""
         specs = self._tasks[step].step.tasks if step in self._tasks else ()
         return bool(specs) and getattr(specs[0].target, "is_result", False)
 
-    def _take_end(self, message: wire.StepEnded | wire.Refused | wire.JobWaits) -> None:
+    def _handle_step_status(self, message: wire.StepEnded | wire.Refused | wire.JobWaits) -> None:
         """Handles the notice that a step has ended, was refused, or is waiting for workers."""
         step = self._steps.get(message.step)
         if isinstance(message, wire.StepEnded) and message.outcome == wire.INTERRUPTED:
@@ -308,7 +313,7 @@ class DriverJob:
             # can belong to an earlier run and have a task to repeat.
             if step is not None:
                 step.tasks.end_job(message.error, message.attempt)
-            self.stuck((step and step.tasks.error) or InputUnavailableError(message.error.partition("\n")[0]))
+            self.on_fetch_error((step and step.tasks.error) or InputUnavailableError(message.error.partition("\n")[0]))
         elif step is None:
             return
         elif isinstance(message, wire.Refused):
@@ -326,7 +331,7 @@ class DriverJob:
         self._waits[step] = reason
         self._watcher.say(Noted("waits", next(filter(None, self._waits.values()), "")))
 
-    def _hear(self, message: object, worker: str, stamp: int) -> None:
+    def _handle_worker_report(self, message: object, worker: str, stamp: int) -> None:
         """Turns a worker's note, attempt outcome or heartbeat into job events."""
         match message:
             case worker_wire.AttemptNoted() if message.text.startswith(OTHER_VERSION):
@@ -347,7 +352,7 @@ class DriverJob:
 
     def _warn_of_fault(self, failure: worker_wire.AttemptFailed, worker: str) -> None:
         """Logs why the job avoids a faulty worker, once per worker and only for the first few workers."""
-        if worker not in self._faulty and len(self._faulty) < FAULTS_TOLD_MAX:
+        if worker not in self._faulty and len(self._faulty) < FAULT_WARNINGS_MAX:
             self._faulty.add(worker)
             host = f" on {self._workers[worker]}" if self._workers.get(worker) else ""
             self._watcher.say(Noted("log", f"avoiding worker {worker}{host}: {failure.text}"))
@@ -365,7 +370,7 @@ class DriverJob:
 
     # ---- ledgers----------------------------------------------------------------------------------
 
-    def _learn(self, message: wire.StepKnown) -> None:
+    def _load_snapshot(self, message: wire.StepKnown) -> None:
         """Replaces a step's ledger with the coordinator's snapshot, and delivers the results that it contains."""
         step = self._steps.get(message.step)
         ledger = decode_ledger(message.image)
@@ -376,7 +381,7 @@ class DriverJob:
         self._ledgers[message.step] = ledger
         self._outdated.pop(message.step, None)
         step.tasks.restore(ledger)
-        for output in list(self._wanted):
+        for output in list(self._requested_outputs):
             if output.job == message.step and output != self._committed(message.step, output.task):
                 self.missed(output, LossReason.MISSING)
         for task, attempt in enumerate(ledger.jobs[message.step].stages[0].attempts):
@@ -397,10 +402,10 @@ class DriverJob:
             self._deliver(step, record.task)
         elif isinstance(record, OutputLost):
             output = AttemptId(name, record.stage, record.task, record.attempt)
-            if output in self._wanted:
+            if output in self._requested_outputs:
                 self.missed(output, LossReason.MISSING)
         elif isinstance(record, AnswerGiven | WorkerEvicted):
-            hear_checks(record, step.tasks, ledger.jobs[name], self._reports, self._watcher)
+            handle_verification_record(record, step.tasks, ledger.jobs[name], self._reports, self._watcher)
 
     def _deliver(self, step: _Step, task: int, *, may_be_here: bool = False) -> None:
         """Delivers a committed task's result to the executor, first fetching its output if the driver needs it.
@@ -417,50 +422,50 @@ class DriverJob:
             self.arrived(output)
         for callback in self._lost.pop((tasks.name, task), ()):
             if tasks.has_file(output):
-                self.want(tasks.name, task, callback)
+                self.request_output(tasks.name, task, callback)
             else:  # a resumed job has this task's upload receipt, so the task ran as a no-op
                 callback()
         if step.stays or not tasks.has_file(output):
-            tasks.tell(0, task)
-        elif tasks.is_told(0, task):  # the executor already received the file, and may have removed it
+            tasks.deliver_result(0, task)
+        elif tasks.is_result_delivered(0, task):  # the executor already received the file, and may have removed it
             self._link.say(wire.OutputPublished(output))
-        elif output in self._wanted:  # its file belongs to the fetcher until it has arrived
-            self._wanted[output].append(functools.partial(tasks.tell, 0, task))
+        elif output in self._requested_outputs:  # its file belongs to the fetcher until it has arrived
+            self._requested_outputs[output].append(functools.partial(tasks.deliver_result, 0, task))
         elif may_be_here:
             tasks.inbox.put(("known", (output, stage.sizes[task], stage.checks[task])))
         elif not self._cluster.verify_tasks and self._arriving.find(output, stage.sizes[task]):
             self._link.say(wire.OutputPublished(output))
-            tasks.tell(0, task)
+            tasks.deliver_result(0, task)
         else:
-            self.want(tasks.name, task, functools.partial(tasks.tell, 0, task))
+            self.request_output(tasks.name, task, functools.partial(tasks.deliver_result, 0, task))
 
-    def settle(self, output: AttemptId, *, is_here: bool) -> None:
+    def resume_delivery(self, output: AttemptId, *, is_here: bool) -> None:
         """Continues delivering an output, after the executor has checked whether an earlier run fetched it."""
         tasks = self._tasks.get(output.job)
         if tasks is None:
             return
         if is_here:
             self._link.say(wire.OutputPublished(output))
-            tasks.tell(0, output.task)
-        elif output not in self._wanted:
-            self.want(output.job, output.task, functools.partial(tasks.tell, 0, output.task))
+            tasks.deliver_result(0, output.task)
+        elif output not in self._requested_outputs:
+            self.request_output(output.job, output.task, functools.partial(tasks.deliver_result, 0, output.task))
 
-    # ---- outputs: see mrcore.distributed.driver.arriving_outputs.OutputTaker -------------------------------
+    # ---- outputs: see mrcore.distributed.driver.arriving_outputs.OutputListener -------------------------------
 
     def arrived(self, output: AttemptId) -> None:
         """Reports a fetched output to the coordinator, and runs the callbacks that wait for it."""
         self._link.say(wire.OutputPublished(output))
-        for callback in (*self._wanted.pop(output, ()), *self._lost.pop((output.job, output.task), ())):
+        for callback in (*self._requested_outputs.pop(output, ()), *self._lost.pop((output.job, output.task), ())):
             callback()
 
     def missed(self, output: AttemptId, reason: LossReason) -> bool:
         """Reports a lost output, so that a new attempt recomputes it. Returns whether the driver still needs it."""
-        if (waiting := self._wanted.pop(output, None)) is not None:
+        if (waiting := self._requested_outputs.pop(output, None)) is not None:
             self._lost.setdefault((output.job, output.task), []).extend(waiting)
         self._link.say(wire.OutputMissed(output, reason))
         return (output.job, output.task) in self._lost
 
-    def _ask_again(self, step: str, task: int) -> None:
+    def _request_recomputation(self, step: str, task: int) -> None:
         self._link.say(wire.OutputMissed(AttemptId(step, 0, task, 0), LossReason.MISSING))  # 0 stands for any attempt
 
 

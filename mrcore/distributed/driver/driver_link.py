@@ -19,7 +19,7 @@ from mrcore.wire.driver_messages import (
 )
 from mrcore.wire.greetings import Role
 from mrcore.wire.handshake import is_rejection
-from mrcore.wire.led_by import NOBODY_LEADS, LedBy
+from mrcore.wire.led_by import NO_LEADER_MESSAGE, LedBy
 from mrcore.wire.payloads import UnknownMessage
 
 TYPE_CHECKING = False
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from mrcore.distributed.driver.submissions import Submission
     from mrcore.net.addresses import Address
     from mrcore.net.event_loop import EventLoop
-    from mrcore.net.greeting import Known
+    from mrcore.net.greeting import AuthenticatedConnection
     from mrcore.net.reconnecting import Dial
     from mrcore.net.tokens import TokenSource
     from mrcore.scheduler.stage_ledger import StageLedger
@@ -76,7 +76,7 @@ class DriverLink(ReconnectingConnection):
         """Delivers a message to the owner."""
         self._owner.take(message)
 
-    def _on_connected(self, known: Known) -> None:
+    def _on_connected(self, known: AuthenticatedConnection) -> None:
         self.say(self._opening)
 
     def _on_message(self, payload: memoryview) -> None:
@@ -88,21 +88,21 @@ class DriverLink(ReconnectingConnection):
         self._frames.take_rest()  # discard any bytes after the redirect
         self._disconnect()
         if message.address:
-            self._redialler.turn_to(message.address)
+            self._redialler.redirect_to(message.address)
         else:
-            self._owner.link_failed(MrcoreError(NOBODY_LEADS))
+            self._owner.link_failed(MrcoreError(NO_LEADER_MESSAGE))
 
     def _on_protocol_error(self, error: ProtocolError) -> None:
         self._owner.link_failed(error)
         self._disconnect()
 
     def _on_disconnected(self, reason: str, pause_s: float) -> None:
-        self._redialler.again(pause_s)
+        self._redialler.schedule_retry(pause_s)
 
     def _on_connect_failed(self, error: MrcoreError) -> None:
         self._owner.link_failed(error)
         if not is_rejection(error):
-            self._redialler.again()
+            self._redialler.schedule_retry()
 
 
 def link_to_leader(

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from mrcore.base.ids import AttemptId, parse_attempt
 from mrcore.distributed.builds import own_build
 from mrcore.distributed.driver.arriving_outputs import find_earlier
-from mrcore.distributed.driver.checked_jobs import CHECKED_BYTES, check_targets, told_cost
+from mrcore.distributed.driver.checked_jobs import CHECKED_BYTES, check_targets, describe_verification_cost
 from mrcore.distributed.driver.driver_job import Cluster, DriverJob
 from mrcore.distributed.driver.job_runs import JobRuns, shown_attempt
 from mrcore.distributed.driver.opening import LEAVE_S, await_workers, wait_until_open
@@ -105,9 +105,9 @@ class ClusterExecutor:
         self._opened: queue.SimpleQueue[JobOpened | MrcoreError] = queue.SimpleQueue()
         self._steps = 0
         self._next_poll = 0.0
-        self._left: dict[str, int] = {}  # the number of each step's outputs that are not removed yet
+        self._live_output_counts: dict[str, int] = {}  # the number of each step's outputs that are not removed yet
         self._reads: dict[str, list[str]] = {}  # the input steps of each step whose outputs stay on workers
-        self._removed: dict[str, None] = {}  # removed steps that are kept to recompute their readers' outputs
+        self._kept_for_recovery: dict[str, None] = {}  # removed steps that are kept to recompute their readers' outputs
         self._job: DriverJob
 
     def __enter__(self) -> ClusterExecutor:
@@ -124,13 +124,13 @@ class ClusterExecutor:
             opened = wait_until_open(self._opened, self._opener)
             if self._cluster.verify_tasks:
                 workers = await_workers(self._cluster, opened.workers)
-                self._opener.say(Noted("log", told_cost(self._cluster.verify_tasks, workers)))
+                self._opener.say(Noted("log", describe_verification_cost(self._cluster.verify_tasks, workers)))
         except MrcoreError:
             self._leave(Keeping.WAITING, rests=True)
             raise
         self.slots = opened.slots
         self.workers = max(1, opened.slots)
-        self._runs.learn(opened)
+        self._runs.set_cluster_steps(opened)
         self._opener.say(Noted("safe", opened.safe))
         return self
 
@@ -161,7 +161,7 @@ class ClusterExecutor:
 
     def is_done(self, number: int) -> bool:
         """Returns whether an earlier run finished the step with this number, and its outputs are still available."""
-        return self._runs.is_there(number)
+        return self._runs.has_outputs(number)
 
     @property
     def network_bytes(self) -> dict[str, int]:
@@ -190,10 +190,10 @@ class ClusterExecutor:
         for half, result in self._run_halves(number, step, watcher):
             results.append((half, result))
             if len(results) == count:  # save them before the cluster drops the first half and its counters
-                self._runs.keep(number, results, stays=step.stays)
+                self._runs.save_results(number, results, stays=step.stays)
             yield half, result
         if not results or len(results) != count:
-            self._runs.keep(number, results, stays=step.stays)
+            self._runs.save_results(number, results, stays=step.stays)
 
     def _run_halves(self, number: int, step: Step, watcher: Watcher) -> Iterator[tuple[int, TaskResult]]:
         """Runs a step's map tasks and then its merge, reusing a merge that an earlier run has completed."""
@@ -205,14 +205,16 @@ class ClusterExecutor:
         if (finished_merge := self._runs.complete_half(number)) is not None:
             earlier_maps = None
             if self._runs.is_complete(name):  # its outputs are not needed, but the job needs its counters
-                earlier_maps = self._take_over(name, step.name, len(step.tasks), watcher, stays=True)
+                earlier_maps = self._adopt_finished_step(name, step.name, len(step.tasks), watcher, stays=True)
             else:
                 yield from [(half, result) for half, result in self._runs.results(number) or () if half == 0]
             outputs = []
             for half, result in self._results(earlier_maps, 0, watcher):
                 outputs.append(result.output)
                 yield half, result
-            earlier_merges = self._take_over(finished_merge, merge.name, merge.tasks, watcher, stays=step.stays)
+            earlier_merges = self._adopt_finished_step(
+                finished_merge, merge.name, merge.tasks, watcher, stays=step.stays
+            )
             yield from self._results(earlier_merges, 1, watcher)
             self.remove(outputs)
             return
@@ -221,7 +223,9 @@ class ClusterExecutor:
         unsynced = [replace(spec, sync=False) for spec in step.tasks]
         map_tasks = self._begin(name, step._replace(tasks=unsynced, merge=None, stays=True), watcher)
         begin = functools.partial(self._begin_merge, watcher=watcher, stays=step.stays)
-        second_half = SecondHalf(merge, number, self._runs, map_tasks.name if map_tasks else "", begin, self._give_up)
+        second_half = SecondHalf(
+            merge, number, self._runs, map_tasks.name if map_tasks else "", begin, self._discard_wrong_guess
+        )
         map_results: list[TaskResult] = []
         for _, result in self._results(map_tasks, 0, watcher, second_half.tasks):
             map_results.append(result)
@@ -229,13 +233,13 @@ class ClusterExecutor:
             second_half.guess(map_results)
         order = {spec.task: number for number, spec in enumerate(step.tasks)}
         yield from self._results(
-            second_half.settle(sorted(map_results, key=lambda result: order[result.task])), 1, watcher
+            second_half.finalize(sorted(map_results, key=lambda result: order[result.task])), 1, watcher
         )
         self.remove([result.output for result in map_results])
 
-    def _give_up(self, tasks: StepTasks) -> None:
+    def _discard_wrong_guess(self, tasks: StepTasks) -> None:
         """Ends a merge that was started with wrongly guessed specs, and deletes its fetched outputs."""
-        del self._left[tasks.name]
+        del self._live_output_counts[tasks.name]
         self._end(tasks.name)
         with contextlib.suppress(queue.Empty):
             while True:
@@ -251,10 +255,10 @@ class ClusterExecutor:
 
     def _begin(self, name: str, step: Step, watcher: Watcher, runs: tuple[str, int] | None = None) -> StepTasks | None:
         """Packs and submits a step. Returns the object that receives its results, or None if it has no tasks."""
-        _tell_begin(watcher, step.name, name, len(step.tasks))
+        _report_stage_began(watcher, step.name, name, len(step.tasks))
         if not step.tasks:
             return None
-        run_count = 0 if runs is None else self._left[runs[0]]
+        run_count = 0 if runs is None else self._live_output_counts[runs[0]]
         is_checked = self._cluster.verify_tasks > 0 or self._cluster.proves
         if self._cluster.verify_tasks:
             check_targets(step.tasks)
@@ -263,9 +267,11 @@ class ClusterExecutor:
         self._loop.call(lambda: self._job.offer(files, self._packer.unwritten))
         return self._submit(name, step, Submission((stage,), self._options(stays=step.stays), payload), watcher)
 
-    def _take_over(self, name: str, label: str, tasks: int, watcher: Watcher, *, stays: bool) -> StepTasks | None:
+    def _adopt_finished_step(
+        self, name: str, label: str, tasks: int, watcher: Watcher, *, stays: bool
+    ) -> StepTasks | None:
         """Resubmits a step that the cluster finished for an earlier run, to get its results. No specs are needed."""
-        _tell_begin(watcher, label, name, tasks)
+        _report_stage_began(watcher, label, name, tasks)
         if not tasks:
             return None
         submission = Submission((StageSpec(tasks),), self._options(stays=stays), Payload(()))
@@ -273,7 +279,7 @@ class ClusterExecutor:
 
     def _submit(self, name: str, step: Step, submission: Submission, watcher: Watcher) -> StepTasks:
         tasks = StepTasks(name, step, self._place.folder, self._place.disk, watcher)
-        self._left[name] = submission.stages[0].tasks
+        self._live_output_counts[name] = submission.stages[0].tasks
         if step.stays:
             self._reads[name] = [read for read, _ in submission.stages[0].reads_steps]
         self._loop.call(lambda: self._job.submit(tasks, submission, stays=step.stays))
@@ -286,11 +292,11 @@ class ClusterExecutor:
 
         The last argument is a merge that was started early. The cluster must accept it too before the driver detaches.
         """
-        for _ in range(0 if tasks is None else self._left[tasks.name]):
+        for _ in range(0 if tasks is None else self._live_output_counts[tasks.name]):
             assert tasks is not None
             result = self._receive(tasks, watcher, merge_tasks)[1]
             if not tasks.step.stays:
-                self._packer.here.add(os.path.basename(result.output).decode())
+                self._packer.fetched_outputs.add(os.path.basename(result.output).decode())
             yield half, result
         if tasks is not None and self._cluster.proves and not tasks.step.stays:
             self._prove(tasks.name)
@@ -326,7 +332,7 @@ class ClusterExecutor:
             # An earlier run may have fetched this output. Check the file here, off the event loop.
             output, size, check = payload
             is_here = find_earlier(self._place, output, size, check)
-            self._loop.call(functools.partial(self._job.settle, output, is_here=is_here))
+            self._loop.call(functools.partial(self._job.resume_delivery, output, is_here=is_here))
 
     def _check(self, watcher: Watcher) -> None:
         """Raises an error if the job was cancelled or cannot continue. Cheap enough to call for each result."""
@@ -360,12 +366,12 @@ class ClusterExecutor:
         def ask() -> None:
             for path in missing:
                 attempt = parse_attempt(os.path.basename(path).decode() + ".0")
-                self._job.want(attempt.job, attempt.task, lambda: arrived.put(None))
+                self._job.request_output(attempt.job, attempt.task, lambda: arrived.put(None))
 
         self._loop.call(ask)
         for path in missing:
             self._await(arrived, os.path.basename(path).decode().partition(".")[0])
-            self._packer.here.add(os.path.basename(path).decode())
+            self._packer.fetched_outputs.add(os.path.basename(path).decode())
 
     def _await(self, arrived: queue.SimpleQueue[None], step: str) -> None:
         """Waits for an output of a step. Raises the step's error."""
@@ -382,10 +388,10 @@ class ClusterExecutor:
             if os.path.lexists(path):
                 os.unlink(path)
             step = os.path.basename(path).decode().partition(".")[0]
-            if step in self._left:
-                self._left[step] -= 1
-                if not self._left[step]:
-                    del self._left[step]
+            if step in self._live_output_counts:
+                self._live_output_counts[step] -= 1
+                if not self._live_output_counts[step]:
+                    del self._live_output_counts[step]
                     self._end(step)
 
     def _end(self, step: str) -> None:
@@ -394,12 +400,12 @@ class ClusterExecutor:
         The release is deferred while a step that reads this one still has outputs, which may have to be recomputed.
         """
         if any(step in read for read in self._reads.values()):
-            self._removed[step] = None
+            self._kept_for_recovery[step] = None
             return
-        self._removed.pop(step, None)
+        self._kept_for_recovery.pop(step, None)
         self._release(step)
         for read in self._reads.pop(step, ()):
-            if read in self._removed:
+            if read in self._kept_for_recovery:
                 self._end(read)
 
     def _release(self, step: str) -> None:
@@ -407,6 +413,6 @@ class ClusterExecutor:
         self._loop.call(lambda: self._job.end(step))
 
 
-def _tell_begin(watcher: Watcher, label: str, name: str, tasks: int) -> None:
+def _report_stage_began(watcher: Watcher, label: str, name: str, tasks: int) -> None:
     shown = shown_attempt(AttemptId(name, 0, 0, 0))
     watcher.say(StageBegan(label, shown.job, shown.stage, tasks))

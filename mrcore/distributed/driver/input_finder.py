@@ -28,7 +28,7 @@ FIND_S = 60.0
 """The timeout for a file listing. A worker lists 100,000 files in about a second."""
 
 
-def look_through(place: ClusterPlace) -> None:
+def use_cluster_inputs(place: ClusterPlace) -> None:
     """Makes this process resolve remote input paths through the given cluster from now on."""
 
     def find(host: str, path: bytes, is_raw: bool) -> list[FoundFile]:
@@ -50,11 +50,11 @@ def look_through(place: ClusterPlace) -> None:
     remote_files.set_reader(open_reader)
 
 
-def look_where_told() -> None:
+def use_default_cluster_inputs() -> None:
     """Resolves remote input paths through ``$MRCORE_COORDINATOR``, unless a cluster was already chosen."""
     coordinator = os.environ.get("MRCORE_COORDINATOR", "")
     if coordinator and not remote_files.has_finder():
-        look_through(ClusterPlace(coordinator))
+        use_cluster_inputs(ClusterPlace(coordinator))
 
 
 def _ask(cluster: Cluster, question: FindInputs) -> InputList:

@@ -66,7 +66,7 @@ class JobRuns:
         self._alive: Collection[str] = ()
         self._complete: Collection[str] = ()
 
-    def learn(self, opened: JobOpened) -> None:
+    def set_cluster_steps(self, opened: JobOpened) -> None:
         """Records which steps of earlier runs the cluster still has, and which of them are complete."""
         self._alive = opened.steps
         self._complete = opened.complete
@@ -77,32 +77,32 @@ class JobRuns:
         ``half`` is 0 for the map tasks, 1 for the merge, and 2 for a merge restarted after a wrong guess.
         """
         names = [f"{self.job}-{step_name(number, run)}{'m' * half}" for run in range(self._runs, -1, -1)]
-        return next((name for name in names if name in self._alive and self._goes_on(number)), names[0])
+        return next((name for name in names if name in self._alive and self._can_resume(number)), names[0])
 
-    def _goes_on(self, number: int) -> bool:
+    def _can_resume(self, number: int) -> bool:
         """Returns whether an earlier run's work on a step can be resumed.
 
         It cannot if the step finished and its outputs are gone, because the cluster may have dropped its inputs.
         """
-        return self._counts(number) and (self._done(number) is None or self.is_there(number))
+        return self._is_still_valid(number) and (self._load_results(number) is None or self.has_outputs(number))
 
-    def choose(self, number: int, name: str) -> None:
+    def record_valid_merge(self, number: int, name: str) -> None:
         """Records which of a step's submitted merges has the correct specs."""
         if self._place.durable:
             self._write(f"cluster-{number}-m", name)
 
     def complete_half(self, number: int) -> str | None:
         """Returns the name of a step's merge if the cluster has all its outputs from an earlier run, else None."""
-        merge_name = self._read(f"cluster-{number}-m", str) if self._complete and self._goes_on(number) else None
+        merge_name = self._read(f"cluster-{number}-m", str) if self._complete and self._can_resume(number) else None
         return merge_name if merge_name in self._complete else None
 
     def is_complete(self, name: str) -> bool:
         """Returns whether the cluster has all outputs of the named step from an earlier run."""
         return name in self._complete
 
-    def is_there(self, number: int) -> bool:
+    def has_outputs(self, number: int) -> bool:
         """Returns whether an earlier run finished a step, and its outputs are still available."""
-        saved = self._done(number)
+        saved = self._load_results(number)
         if saved is None or not saved.results:
             return saved is not None
         last_half = max(half for half, _ in saved.results)
@@ -120,7 +120,7 @@ class JobRuns:
 
     def results(self, number: int) -> list[tuple[int, TaskResult]] | None:
         """Returns the saved results of a step, or None if no earlier run finished it."""
-        saved = self._done(number)
+        saved = self._load_results(number)
         if saved is None:
             return None
         return [
@@ -128,14 +128,14 @@ class JobRuns:
             for half, result in saved.results
         ]
 
-    def _done(self, number: int) -> _Done | None:
-        return self._read(f"cluster-{number}", _Done) if self._place.durable and self._counts(number) else None
+    def _load_results(self, number: int) -> _Done | None:
+        return self._read(f"cluster-{number}", _Done) if self._place.durable and self._is_still_valid(number) else None
 
     def _path_here(self, output: bytes) -> bytes:
         """Returns the current path of an output, because the job's directory may have moved since it was saved."""
         return output and os.path.join(self._place.folder, os.path.basename(output))
 
-    def keep(self, number: int, results: Sequence[tuple[int, TaskResult]], *, stays: bool) -> None:
+    def save_results(self, number: int, results: Sequence[tuple[int, TaskResult]], *, stays: bool) -> None:
         """Saves the results of a finished step, if the job is resumable.
 
         Args:
@@ -144,7 +144,7 @@ class JobRuns:
         if self._place.durable:
             self._write(f"cluster-{number}", _Done(results, stays))
 
-    def _counts(self, number: int) -> bool:
+    def _is_still_valid(self, number: int) -> bool:
         """Returns whether earlier runs' work on a step is still valid for this run."""
         return self._place.kept is None or number in self._place.kept
 

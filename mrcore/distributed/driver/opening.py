@@ -25,7 +25,7 @@ CONNECT_S = 30.0
 SILENCE_S = 3.0
 """After this long without a reply, the user is notified that the job is waiting."""
 SETTLE_S = 4.0
-LOOK_S = 0.25
+WORKER_POLL_S = 0.25
 """How long to wait for the workers that a verified job needs, and the polling interval during that wait."""
 LEAVE_S = 5.0
 """The longest time that a leaving driver waits for the workers to stop its attempts."""
@@ -70,7 +70,7 @@ def await_workers(cluster: Cluster, worker_count: int) -> int:
     """
     deadline = time.monotonic() + SETTLE_S
     while worker_count <= cluster.verify_tasks and time.monotonic() < deadline:
-        time.sleep(LOOK_S)
+        time.sleep(WORKER_POLL_S)
         worker_count = ask(cluster, AskView(), JobOpened, CONNECT_S).workers
     return worker_count
 

@@ -46,7 +46,7 @@ class SecondHalf:
         self._runs = runs
         self._first = first
         self._begin = begin
-        self._give_up = give_up
+        self._discard = give_up
         self._name = runs.name(number, 1)
         self._guessed: Sequence[TaskSpec] | None = None
         self.tasks: StepTasks | None = None
@@ -62,15 +62,15 @@ class SecondHalf:
         if self._guessed is not None:
             self.tasks = self._begin(self._name, merge, self._guessed, self._first)
             if merge.is_known:  # the specs are certain, so the merge stays valid even if the driver dies now
-                self._runs.choose(self._number, self._name)
+                self._runs.record_valid_merge(self._number, self._name)
 
-    def settle(self, results: Sequence[TaskResult]) -> StepTasks | None:
+    def finalize(self, results: Sequence[TaskResult]) -> StepTasks | None:
         """Computes the final specs from all map results, restarts the merge if needed, and returns its tasks."""
         specs = self._merge.specs(results)
         if specs != self._guessed:
             if self.tasks is not None:
-                self._give_up(self.tasks)
+                self._discard(self.tasks)
                 self._name = self._runs.name(self._number, 2)
             self.tasks = self._begin(self._name, self._merge, specs, self._first)
-        self._runs.choose(self._number, self._name)
+        self._runs.record_valid_merge(self._number, self._name)
         return self.tasks

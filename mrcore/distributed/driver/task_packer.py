@@ -24,7 +24,7 @@ from mrcore.storage.inputs.attachments import SOURCES_VARIABLE
 from mrcore.storage.inputs.blobs import name_of_bytes, name_of_file, unwritten_blob, write_blob
 from mrcore.storage.inputs.mapped import SAMPLED_BYTES, open_input, prefix_checksum, state_of
 from mrcore.storage.inputs.remote_files import find_remote, is_object
-from mrcore.storage.inputs.standard_input import name_for_all
+from mrcore.storage.inputs.standard_input import proc_path
 from mrcore.storage.outputs.marked_folder import mark_folder
 
 TYPE_CHECKING = False
@@ -56,7 +56,7 @@ class TaskPacker:
             when they change.
 
     Attributes:
-        here: the names of the outputs that the driver has fetched, which now count as its own files.
+        fetched_outputs: the names of the outputs that the driver has fetched, which now count as its own files.
         shares_folder: whether workers that can access the driver's directory move the outputs that it needs there.
         unwritten: the memory-only blob with the job's message sources, or empty if it has none.
     """
@@ -89,10 +89,10 @@ class TaskPacker:
         self._memory_bytes = memory_bytes
         self._cpu_milli = cpu_milli
         self._hedge = hedge
-        self.here: set[str] = set()
+        self.fetched_outputs: set[str] = set()
         self.shares_folder = True
         self._blobs: dict[bytes, TaskBlob] = {}  # a cache by path; the files do not change
-        self._sent: dict[bytes, None] = {}  # files written only for the cluster to read
+        self._temporary_files: dict[bytes, None] = {}  # files written only for the cluster to read
         self._marked: MarkedFolder | None = None
 
     def pack(
@@ -178,22 +178,22 @@ class TaskPacker:
             attachments = Attachments({**env, **self._stores}, {**files, **files_for_workers(self._urls)})
         if attachments is None:
             return None
-        if self._packed not in self._sent or previous_stores != self._stores:
+        if self._packed not in self._temporary_files or previous_stores != self._stores:
             self._packed = attachments.pack(self._folder)
-            self._sent[self._packed] = None
+            self._temporary_files[self._packed] = None
         return self._blob_of(self._packed)
 
     def _marked_folder(self) -> MarkedFolder:
         """Returns the job's directory with a marker file, by which workers recognize that they can access it."""
         if self._marked is None:
             self._marked = mark_folder(self._folder)
-            self._sent[os.path.join(self._folder, self._marked.mark)] = None
+            self._temporary_files[os.path.join(self._folder, self._marked.mark)] = None
         return self._marked
 
     def _output_of(self, name: bytes) -> tuple[str, int] | None:
         """Returns the step and stage of an output that is on the workers, or None if the name is a local file."""
         text = os.fsdecode(os.path.basename(name))
-        if not text.startswith(f"{self._job}-") or text in self.here:
+        if not text.startswith(f"{self._job}-") or text in self.fetched_outputs:
             return None
         attempt = parse_attempt(f"{text}.0")
         return attempt.job, attempt.stage
@@ -212,7 +212,7 @@ class TaskPacker:
                 )
                 continue
             # If standard input was redirected from a file, the other machines need that file's real path.
-            absolute_path = os.path.realpath(path) if path == name_for_all() else os.path.abspath(path)
+            absolute_path = os.path.realpath(path) if path == proc_path() else os.path.abspath(path)
             with reading(path):
                 state = state or state_of(os.stat(absolute_path))
             local_files[path] = absolute_path, state.size, state.mtime_ns
@@ -248,15 +248,15 @@ class TaskPacker:
     def _write(self, data: bytes) -> tuple[TaskBlob, bytes]:
         """Writes bytes to a temporary blob file in the job's directory, and returns the blob and its path."""
         name, path = write_blob(self._folder, data)
-        self._sent[path] = None
+        self._temporary_files[path] = None
         return TaskBlob(name, len(data)), path
 
     def clear(self) -> None:
         """Deletes the temporary files that were written for the cluster."""
-        for path in self._sent:
+        for path in self._temporary_files:
             with contextlib.suppress(FileNotFoundError):
                 os.unlink(path)
-        self._sent.clear()
+        self._temporary_files.clear()
         self._marked = None
 
 

@@ -19,7 +19,7 @@ from mrcore.net.dialler import Dialler
 from mrcore.net.process_clock import process_clock
 from mrcore.wire.cluster_fields import PLAIN
 from mrcore.wire.fetch_messages import BODY_BYTES_MAX, KEY_BYTES, NONCE_BYTES
-from mrcore.wire.member_messages import SpeakingEnd
+from mrcore.wire.member_messages import MemberSender
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -27,11 +27,11 @@ if TYPE_CHECKING:
 
     from mrcore.net.addresses import Endpoint
     from mrcore.net.event_loop import EventLoop
-    from mrcore.net.greeting import Known, PeerConnection
+    from mrcore.net.greeting import AuthenticatedConnection, PeerConnection
 
 WAITING_MAX = 64  # messages queued per member while connecting
 IDLE_S = 30.0  # shorter than the listener's idle timeout
-AGAIN_S = 1.0  # the delay after a failure, during which messages are dropped
+REDIAL_DELAY_S = 1.0  # the delay after a failure, during which messages are dropped
 QUEUE_BYTES = 1 << 20
 """The send buffer limit for a member that is not reading. Its lease would expire before it read this much."""
 
@@ -41,16 +41,16 @@ class _Outgoing:
 
     Attributes:
         used: when a message was last sent.
-        again: when the member may be redialled after a failure, or 0 while connected or connecting.
+        retry_at: when the member may be redialled after a failure, or 0 while connected or connecting.
     """
 
     def __init__(self) -> None:
         self.waiting: list[bytes] = []
         self.dialler: Dialler | None = None
-        self.end: SpeakingEnd | None = None
+        self.end: MemberSender | None = None
         self.connection: PeerConnection | None = None
         self.used = time.monotonic()
-        self.again = 0.0
+        self.retry_at = 0.0
 
 
 class MemberConnections:
@@ -69,15 +69,15 @@ class MemberConnections:
         self._outgoing: dict[tuple[str, ...], _Outgoing] = {}
         self._refused: dict[tuple[str, ...], None] = {}  # members whose authentication failure was already logged
 
-    def say(self, addresses: tuple[str, ...], body: bytes) -> None:
+    def send_message(self, addresses: tuple[str, ...], body: bytes) -> None:
         """Sends a message to the member at the given addresses, connecting first if needed. It may be dropped."""
         if self._key() is None or len(body) > BODY_BYTES_MAX:
             return
         outgoing = self._outgoing.get(addresses)
-        if outgoing is None or (outgoing.again and time.monotonic() >= outgoing.again):
+        if outgoing is None or (outgoing.retry_at and time.monotonic() >= outgoing.retry_at):
             outgoing = _Outgoing()
             self._outgoing[addresses] = outgoing
-            self._look_up(addresses, outgoing)
+            self._resolve_and_dial(addresses, outgoing)
         outgoing.used = time.monotonic()
         if outgoing.connection is not None and outgoing.end is not None:
             if outgoing.connection.waiting < QUEUE_BYTES:
@@ -85,10 +85,10 @@ class MemberConnections:
                     outgoing.connection.send(outgoing.end.tell(body, process_clock().stamp()))
                 except OSError:
                     self._drop(addresses, outgoing)
-        elif not outgoing.again and len(outgoing.waiting) < WAITING_MAX:
+        elif not outgoing.retry_at and len(outgoing.waiting) < WAITING_MAX:
             outgoing.waiting.append(body)
 
-    def _look_up(self, addresses: tuple[str, ...], outgoing: _Outgoing) -> None:
+    def _resolve_and_dial(self, addresses: tuple[str, ...], outgoing: _Outgoing) -> None:
         """Resolves the addresses and then dials. Host names are resolved on a thread, since DNS may take seconds."""
 
         def run() -> None:
@@ -104,7 +104,7 @@ class MemberConnections:
         try:
             threading.Thread(target=run, name="mrcore-names", daemon=True).start()
         except RuntimeError:  # the system cannot start another thread
-            outgoing.again = time.monotonic() + AGAIN_S
+            outgoing.retry_at = time.monotonic() + REDIAL_DELAY_S
 
     def _dial(self, addresses: tuple[str, ...], outgoing: _Outgoing, endpoints: list[Endpoint]) -> None:
         """Starts connecting to the resolved endpoints, unless this connection was abandoned in the meantime."""
@@ -114,8 +114,8 @@ class MemberConnections:
             self._drop(addresses, outgoing)
             return
 
-        def begin(binding: bytes, deadline_ns: int) -> SpeakingEnd:
-            outgoing.end = SpeakingEnd(self._key() or bytes(KEY_BYTES), os.urandom(NONCE_BYTES), binding, deadline_ns)
+        def begin(binding: bytes, deadline_ns: int) -> MemberSender:
+            outgoing.end = MemberSender(self._key() or bytes(KEY_BYTES), os.urandom(NONCE_BYTES), binding, deadline_ns)
             return outgoing.end
 
         try:
@@ -130,22 +130,26 @@ class MemberConnections:
         except MrcoreError as error:  # too many open files, or a corrupt token file
             self._drop(addresses, outgoing, error)
 
-    def _connected(self, addresses: tuple[str, ...], outgoing: _Outgoing, known: Known) -> None:
+    def _connected(self, addresses: tuple[str, ...], outgoing: _Outgoing, known: AuthenticatedConnection) -> None:
         outgoing.dialler = None
         outgoing.connection = known.connection
         self._refused.pop(addresses, None)
-        self._loop.watch(known.connection.fd, select.POLLIN, partial(self._stir, addresses, outgoing, known.connection))
+        self._loop.watch(
+            known.connection.fd, select.POLLIN, partial(self._handle_poll_events, addresses, outgoing, known.connection)
+        )
         waiting = outgoing.waiting
         outgoing.waiting = []
         for body in waiting:
-            self.say(addresses, body)
+            self.send_message(addresses, body)
 
-    def _stir(self, addresses: tuple[str, ...], outgoing: _Outgoing, connection: PeerConnection, mask: int) -> None:
+    def _handle_poll_events(
+        self, addresses: tuple[str, ...], outgoing: _Outgoing, connection: PeerConnection, mask: int
+    ) -> None:
         """Flushes pending output, and closes the connection if it becomes readable: the peer never sends data."""
         if mask & select.POLLOUT:
-            connection.go_on()  # also after a local close, while data remains to be sent
+            connection.on_writable()  # also after a local close, while data remains to be sent
         if mask & ~select.POLLOUT and connection.receive() is not None and outgoing.connection is connection:
-            self._end(addresses, outgoing)
+            self._close_connection(addresses, outgoing)
 
     def _drop(self, addresses: tuple[str, ...], outgoing: _Outgoing, error: MrcoreError | None = None) -> None:
         """Closes a failed connection and delays the next attempt.
@@ -153,14 +157,14 @@ class MemberConnections:
         Only authentication failures are logged. An unresponsive member is normal, but a member of another cluster is
         not.
         """
-        self._end(addresses, outgoing)
-        outgoing.again = time.monotonic() + AGAIN_S
+        self._close_connection(addresses, outgoing)
+        outgoing.retry_at = time.monotonic() + REDIAL_DELAY_S
         self._outgoing[addresses] = outgoing
         if isinstance(error, AuthenticationError) and addresses not in self._refused:
             self._refused[addresses] = None
             self._note(f"cannot send to another cluster member: {error}")
 
-    def _end(self, addresses: tuple[str, ...], outgoing: _Outgoing) -> None:
+    def _close_connection(self, addresses: tuple[str, ...], outgoing: _Outgoing) -> None:
         if outgoing.dialler is not None:
             outgoing.dialler.close()
         if outgoing.connection is not None:
@@ -173,20 +177,20 @@ class MemberConnections:
 
     @property
     def timeout_s(self) -> float | None:
-        """The number of seconds until :meth:`look_after` has work to do, or None if there are no connections."""
+        """The number of seconds until :meth:`expire_connections` has work to do, or None if there are no connections."""
         waits = [outgoing.dialler.timeout_s for outgoing in self._outgoing.values() if outgoing.dialler is not None]
         return min((wait for wait in waits if wait is not None), default=IDLE_S if self._outgoing else None)
 
-    def look_after(self, now_ns: int) -> None:
+    def expire_connections(self, now_ns: int) -> None:
         """Times out connection attempts, and closes idle connections."""
         now = time.monotonic()
         for addresses, outgoing in list(self._outgoing.items()):
             if outgoing.dialler is not None:
                 outgoing.dialler.tick(now_ns)
             elif now - outgoing.used > IDLE_S:
-                self._end(addresses, outgoing)
+                self._close_connection(addresses, outgoing)
 
     def close(self) -> None:
         """Closes all connections. Buffered messages are still sent if the peer reads them."""
         for addresses, outgoing in list(self._outgoing.items()):
-            self._end(addresses, outgoing)
+            self._close_connection(addresses, outgoing)

@@ -20,7 +20,7 @@ from mrcore.cluster.membership.member import ADDRESS_MAX
 from mrcore.errors import ProtocolError, UsageError
 
 _CONTACT = re.compile(r"([^/@#,]{1,64})/([0-9a-z]{1,13})@([^/@#]+)(?:#([0-9a-z]{1,13}))?")
-_STRANGE = re.compile(r"[^!-~]|[/@#,]")
+_INVALID_HOST_CHARACTER = re.compile(r"[^!-~]|[/@#,]")
 _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
 _RING_CHARACTERS = 14  # including the "#"
 
@@ -34,8 +34,8 @@ class Contact(NamedTuple):
     ring: int = 0
 
     def __str__(self) -> str:
-        ring = f"#{_digits(self.ring)}" if self.ring else ""
-        return f"{self.host}/{_digits(self.life)}@{','.join(self.addresses)}{ring}"
+        ring = f"#{_base36(self.ring)}" if self.ring else ""
+        return f"{self.host}/{_base36(self.life)}@{','.join(self.addresses)}{ring}"
 
     @property
     def member(self) -> Member:
@@ -61,7 +61,7 @@ def contact_of(host: str, life: int, addresses: tuple[str, ...]) -> Contact:
     Raises:
         UsageError: not even the first address fits.
     """
-    host = _STRANGE.sub("-", host)[:64]
+    host = _INVALID_HOST_CHARACTER.sub("-", host)[:64]
     for count in range(len(addresses), 0, -1):
         contact = Contact(host, life, addresses[:count])
         if len(str(contact)) + _RING_CHARACTERS <= ADDRESS_MAX:
@@ -69,7 +69,7 @@ def contact_of(host: str, life: int, addresses: tuple[str, ...]) -> Contact:
     raise UsageError(f"address too long for membership messages: {addresses[:1]}: use a shorter one")
 
 
-def is_true(member: Member) -> bool:
+def has_valid_position(member: Member) -> bool:
     """Returns whether a ring member's position and host match its name. This stops members choosing a position."""
     try:
         return parse_contact(member.name).member == member
@@ -77,7 +77,7 @@ def is_true(member: Member) -> bool:
         return False
 
 
-def _digits(number: int) -> str:
+def _base36(number: int) -> str:
     text = ""
     while number or not text:
         number, digit = divmod(number, 36)

@@ -62,7 +62,7 @@ def join_entries(entry: bytes, other_entry: bytes) -> bytes:
     return joined
 
 
-def is_over(data: bytes, now_s: float) -> bool:
+def is_entry_expired(data: bytes, now_s: float) -> bool:
     """Returns whether an encoded entry has expired."""
     return _parts(data)[0] < now_s
 

@@ -44,8 +44,8 @@ class Locations:
         self._node = node
         self._me = me
         self._own = OwnEntries(node, me.name)
-        self._asked: dict[str, tuple[float, float]] = {}  # by entry, the next lookup time and the backoff after it
-        self._open = 0
+        self._backoffs: dict[str, tuple[float, float]] = {}  # by entry, the next lookup time and the backoff after it
+        self._lookups_in_flight = 0
 
     def add(self, file: HeldFile) -> None:
         """Records that this worker has an output. Ignores files without an attempt's name, such as listed parts."""
@@ -67,11 +67,11 @@ class Locations:
         """Stops publishing the outputs of a step that is no longer read."""
         self._own.forget(f"{step}.")
 
-    def look_after(self, *, has_coordinator: bool) -> None:
+    def publish_due(self, *, has_coordinator: bool) -> None:
         """Publishes due entries if the coordinator is unreachable. It may be called several times a second."""
-        self._own.look_after(is_wanted=not has_coordinator)
+        self._own.publish_due(is_wanted=not has_coordinator)
         if has_coordinator:
-            self._asked.clear()
+            self._backoffs.clear()
 
     def find(self, job: str, stage: int, tasks: Iterable[int], then: Callable[[list[InputFile]], None]) -> None:
         """Looks up the outputs of tasks, a few entries at a time, and calls ``then`` with each batch found.
@@ -83,16 +83,16 @@ class Locations:
         for task in tasks:
             entries.setdefault(entry_of(job, stage, task), []).append(task)
         for entry, entry_tasks in entries.items():
-            due, pause_s = self._asked.get(entry, (0.0, PAUSES_S[0]))
-            if now < due or self._open >= OPEN_MAX:
+            due, pause_s = self._backoffs.get(entry, (0.0, PAUSES_S[0]))
+            if now < due or self._lookups_in_flight >= OPEN_MAX:
                 continue
-            self._asked[entry] = now + pause_s, min(PAUSES_S[1], 2 * pause_s)
-            self._open += 1
+            self._backoffs[entry] = now + pause_s, min(PAUSES_S[1], 2 * pause_s)
+            self._lookups_in_flight += 1
 
             def on_read(result: EndRead, entry_tasks: list[int] = entry_tasks, entry: str = entry) -> None:
-                self._open -= 1
-                if result.state is not None and (files := _files(result.state, job, stage, entry_tasks)):
-                    self._asked.pop(entry, None)
+                self._lookups_in_flight -= 1
+                if result.state is not None and (files := _outputs_in_entry(result.state, job, stage, entry_tasks)):
+                    self._backoffs.pop(entry, None)
                     then(files)
 
             self._node.ring.read(_place_of(entry), on_read)
@@ -116,7 +116,7 @@ def _place_of(entry: str) -> int:
     return place_of(entry.encode())
 
 
-def _files(state: bytes, job: str, stage: int, tasks: Iterable[int]) -> list[InputFile]:
+def _outputs_in_entry(state: bytes, job: str, stage: int, tasks: Iterable[int]) -> list[InputFile]:
     """Returns the locations that an encoded entry has for the given tasks' outputs. Malformed values are skipped."""
     try:
         holders: dict[Any, Any] = decode_entry(state)[0].value()

@@ -17,7 +17,7 @@ import msgspec
 
 from mrcore.cluster.membership.member import MemberStatus
 from mrcore.cluster.membership.membership import Membership, ReportMember, SendMessage
-from mrcore.distributed.contained import told
+from mrcore.distributed.contained import describe_exception
 from mrcore.distributed.members.connections import MemberConnections
 from mrcore.distributed.members.contact import Contact, contact_of, parse_contact
 from mrcore.distributed.members.ring import CONFIG, Ring
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 COORDINATOR = "~"
 """The prefix of coordinators' member names. No worker name starts with it."""
-KEEP_S = 0.5  # how often the coordinator checks the ring's membership
+RING_CHECK_S = 0.5  # how often the coordinator checks the ring's membership
 WAITING_MAX = 1000  # the limit on unprocessed incoming messages; any more are dropped
 ERROR_S = 1.0  # how long a node pauses after an internal error
 _GOSSIP = b"g"
@@ -86,7 +86,7 @@ class MemberNode:
         self._ports = ports
         self._note = note
         self.keys: tuple[bytes, ...] = ()
-        self._heard: collections.deque[bytes] = collections.deque()
+        self._inbox: collections.deque[bytes] = collections.deque()
         life = time.time_ns() // 1_000_000
         rng = random.Random(random.SystemRandom().getrandbits(128))
         contact = contact_of(me.host, life, me.addresses)
@@ -97,8 +97,8 @@ class MemberNode:
         )
         self._gossip = Membership(me.name, str(contact), rng, time.monotonic_ns(), incarnation=life)
         self._connections = MemberConnections(loop, lambda: self.keys[0] if self.keys else None, note)
-        self.ring = Ring(contact, self._connections.say, self._announce, rng, note)
-        self._next_look = 0.0
+        self.ring = Ring(contact, self._connections.send_message, self._announce, rng, note)
+        self._next_ring_check = 0.0
         self._quiet_until = 0.0
         self._has_changed = True
         self._is_over = False
@@ -109,7 +109,7 @@ class MemberNode:
         if keys != self.keys:
             self.keys = keys
             for port in self._ports:
-                port.hear_members({name_of(key): key for key in keys}, self._wait)
+                port.accept_members({name_of(key): key for key in keys}, self._enqueue_message)
 
     # ---- members -----------------------------------------------------------------------------------
 
@@ -120,15 +120,15 @@ class MemberNode:
 
     def greet(self, addresses: tuple[str, ...]) -> None:
         """Introduces this node to a new worker. Raises UsageError if the worker's address is too long."""
-        self._do(self._gossip.greet(str(contact_of("new", 0, addresses)), time.monotonic_ns()))
+        self._execute_actions(self._gossip.greet(str(contact_of("new", 0, addresses)), time.monotonic_ns()))
 
     def vouch(self, name: str) -> None:
         """Announces that a worker without a data port is alive, on that worker's behalf."""
-        self._do(self._gossip.vouch(name, time.monotonic_ns()))
+        self._execute_actions(self._gossip.vouch(name, time.monotonic_ns()))
 
     def renounce(self, name: str) -> None:
         """Announces that a worker for which this node vouched has left."""
-        self._do(self._gossip.renounce(name, time.monotonic_ns()))
+        self._execute_actions(self._gossip.renounce(name, time.monotonic_ns()))
 
     def is_alive(self, name: str) -> bool:
         """Returns whether a member is known and not declared dead."""
@@ -149,37 +149,37 @@ class MemberNode:
 
     # ---- messages ---------------------------------------------------------------------------------------
 
-    def _wait(self, body: bytes) -> None:
+    def _enqueue_message(self, body: bytes) -> None:
         """Queues a message from another member for the event loop. Safe to call from any thread."""
-        if len(self._heard) < WAITING_MAX:
-            self._heard.append(body)
-            self._loop.soon(self._hear)
+        if len(self._inbox) < WAITING_MAX:
+            self._inbox.append(body)
+            self._loop.soon(self._handle_next_message)
 
-    def _hear(self) -> None:
+    def _handle_next_message(self) -> None:
         """Handles the next queued message. An invalid one is logged and dropped, so it cannot harm the worker."""
-        body = self._heard.popleft()
+        body = self._inbox.popleft()
         if self._is_over:
             return
         kind = body[:1]
         body = body[1:]
         try:
             if kind == _GOSSIP:
-                self._do(self._gossip.receive(body, time.monotonic_ns()))
+                self._execute_actions(self._gossip.receive(body, time.monotonic_ns()))
             elif kind == _RING:
-                self.ring.hear(body)
+                self.ring.receive_message(body)
             elif kind == _INVITATION:
-                self._accept(*_invitations.decode(body))
+                self._accept_invitation(*_invitations.decode(body))
         except Exception as error:
-            self._note(f"invalid message from another member: {clipped(told(error), TEXT_MAX)}")
+            self._note(f"invalid message from another member: {clipped(describe_exception(error), TEXT_MAX)}")
 
-    def _accept(self, ring: int, founders: Iterable[str], contacts: Iterable[str]) -> None:
+    def _accept_invitation(self, ring: int, founders: Iterable[str], contacts: Iterable[str]) -> None:
         """Leaves, creates or joins a ring as the coordinator requests. A coordinator ignores invitations."""
         if self._ring_membership is not None:
             return
         if not ring:
             self.ring.leave()
         elif members := [parse_contact(contact).member for contact in founders]:
-            self.ring.found(ring, members)
+            self.ring.create_ring(ring, members)
         else:
             self.ring.join(ring, [parse_contact(contact).member for contact in contacts])
 
@@ -188,18 +188,20 @@ class MemberNode:
             [str(contact._replace(ring=0)) for contact in contacts]
             for contacts in (invitation.first, invitation.contacts)
         ]
-        self._connections.say(recipient.addresses, _INVITATION + msgspec.msgpack.encode((invitation.ring, *texts)))
+        self._connections.send_message(
+            recipient.addresses, _INVITATION + msgspec.msgpack.encode((invitation.ring, *texts))
+        )
 
     def _announce(self, contact: Contact) -> None:
         """Gossips this node's new contact after it has joined or left a ring."""
-        self._do(self._gossip.move(str(contact), time.monotonic_ns()))
+        self._execute_actions(self._gossip.move(str(contact), time.monotonic_ns()))
 
-    def _do(self, actions: Iterable[Action]) -> None:
+    def _execute_actions(self, actions: Iterable[Action]) -> None:
         """Executes the gossip protocol's actions: sends its messages, and records status changes."""
         for action in actions:
             if isinstance(action, SendMessage):
                 with contextlib.suppress(ProtocolError):  # a peer that has our key forged this member
-                    self._connections.say(parse_contact(action.address).addresses, _GOSSIP + action.payload)
+                    self._connections.send_message(parse_contact(action.address).addresses, _GOSSIP + action.payload)
             elif isinstance(action, ReportMember):
                 self._has_changed = True
                 name = action.member.name
@@ -214,7 +216,7 @@ class MemberNode:
     def timeout_s(self) -> float:
         """The number of seconds until :meth:`work` must run again."""
         now = time.monotonic()
-        waits = [self._gossip.due_ns / 1e9 - now, self._next_look - now]
+        waits = [self._gossip.due_ns / 1e9 - now, self._next_ring_check - now]
         waits += [wait for wait in (self._connections.timeout_s, self.ring.timeout_s) if wait is not None]
         return max(0.0, min(waits), self._quiet_until - now)
 
@@ -226,21 +228,21 @@ class MemberNode:
             self._work(now_ns)
         except Exception as error:
             self._quiet_until = time.monotonic() + ERROR_S
-            self._note(f"a message to other members was not sent: {clipped(told(error), TEXT_MAX)}")
+            self._note(f"a message to other members was not sent: {clipped(describe_exception(error), TEXT_MAX)}")
 
     def _work(self, now_ns: int) -> None:
         if now_ns >= self._gossip.due_ns:
-            self._do(self._gossip.pass_time(now_ns))
-        self._connections.look_after(now_ns)
-        self.ring.look_after(now_ns)
+            self._execute_actions(self._gossip.pass_time(now_ns))
+        self._connections.expire_connections(now_ns)
+        self.ring.run_timers(now_ns)
         if self._has_changed:
             self._has_changed = False
-            self._learn()
-        if (now := time.monotonic()) >= self._next_look:
-            self._next_look = now + KEEP_S
-            self._look()
+            self._update_ring_routes()
+        if (now := time.monotonic()) >= self._next_ring_check:
+            self._next_ring_check = now + RING_CHECK_S
+            self._send_invitations()
 
-    def _learn(self) -> None:
+    def _update_ring_routes(self) -> None:
         """Gives the ring the full member table from gossip, so that most lookups take one hop."""
         workers = self.workers
         members = self._gossip.members
@@ -248,15 +250,17 @@ class MemberNode:
             self.since = {name: changed_at for name, changed_at in self.since.items() if name in members}
             self._status = {name: status for name, status in self._status.items() if name in members}
         if not self.ring.is_member:
-            self.ring.visit(main_ring(workers.values()))
+            self.ring.use_as_client(main_ring(workers.values()))
         if number := self.ring.number:
             self.ring.learn(number, [worker.member for worker in workers.values() if worker.ring == number])
 
-    def _look(self) -> None:
+    def _send_invitations(self) -> None:
         """On the coordinator, asks workers to join or leave the ring as needed."""
         if self._ring_membership is not None:
             workers = self.workers
-            for invitation in self._ring_membership.look(workers, time.monotonic_ns(), time.time_ns() // 1_000_000):
+            for invitation in self._ring_membership.plan_invitations(
+                workers, time.monotonic_ns(), time.time_ns() // 1_000_000
+            ):
                 self._invite(invitation, workers[invitation.to])
 
     def leave(self, error: BaseException | None) -> None:
@@ -266,7 +270,7 @@ class MemberNode:
         """Hands this node's ring values over to other members, and announces its departure."""
         if not self._is_over:
             self.ring.leave()
-            self._do(self._gossip.leave(time.monotonic_ns()))
+            self._execute_actions(self._gossip.leave(time.monotonic_ns()))
             self._end()
 
     def _end(self) -> None:

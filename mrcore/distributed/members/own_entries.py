@@ -23,7 +23,7 @@ WRITE_S = 1.0
 WRITES = 100
 """The maximum number of entries written per round. Each costs a few milliseconds, spread over three workers."""
 RENEW_S = 600.0
-KEPT_S = 1800
+ENTRY_TTL_S = 1800
 
 
 class OwnEntries:
@@ -39,7 +39,7 @@ class OwnEntries:
         self._replica = Replica(time.time_ns() // 1_000_000, name)
         self._values: dict[str, dict[int, tuple[Atom, ...]]] = {}  # by entry and key
         self._written: dict[str, Holders] = {}  # the state that this worker last published in each entry
-        self._new: dict[str, None] = {}  # entries that need to be published
+        self._dirty: dict[str, None] = {}  # entries that need to be published
         self._ring = 0
         self._next_write = 0.0
         self._next_renewal = 0.0
@@ -47,7 +47,7 @@ class OwnEntries:
     def put(self, entry: str, key: int, value: tuple[Atom, ...]) -> None:
         """Sets this worker's value for a key of an entry, replacing any earlier one."""
         self._values.setdefault(entry, {})[key] = value
-        self._new[entry] = None
+        self._dirty[entry] = None
 
     def get(self, entry: str, key: int) -> tuple[Atom, ...] | None:
         """Returns the value of this worker under a key, if there is one."""
@@ -56,15 +56,15 @@ class OwnEntries:
     def drop(self, entry: str, key: int) -> None:
         """Removes this worker's value for a key, if there is one."""
         if self._values.get(entry, {}).pop(key, None) is not None:
-            self._new[entry] = None
+            self._dirty[entry] = None
 
     def forget(self, prefix: str) -> None:
         """Stops renewing the entries whose names start with the given prefix, so that they expire."""
-        for table in (self._values, self._written, self._new):
+        for table in (self._values, self._written, self._dirty):
             for entry in [entry for entry in table if entry.startswith(prefix)]:
                 del table[entry]
 
-    def look_after(self, *, is_wanted: bool) -> None:
+    def publish_due(self, *, is_wanted: bool) -> None:
         """Publishes changed and expiring entries if ``is_wanted``. It may be called several times a second."""
         now = time.monotonic()
         ring = self._node.ring
@@ -74,13 +74,13 @@ class OwnEntries:
         if self._ring != ring.number or now >= self._next_renewal:
             self._ring = ring.number
             self._next_renewal = now + RENEW_S
-            self._new = dict.fromkeys(self._values)
+            self._dirty = dict.fromkeys(self._values)
         elif now < self._next_write:
             return
         self._next_write = now + WRITE_S
-        for entry in list(self._new)[:WRITES]:
-            del self._new[entry]
-            state = encode_entry(self._state_of(entry), int(time.time()) + KEPT_S)
+        for entry in list(self._dirty)[:WRITES]:
+            del self._dirty[entry]
+            state = encode_entry(self._state_of(entry), int(time.time()) + ENTRY_TTL_S)
             ring.write(place_of(entry.encode()), state, lambda end: None)
 
     def _state_of(self, entry: str) -> Holders:

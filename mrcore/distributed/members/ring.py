@@ -26,8 +26,8 @@ from mrcore.cluster.chord.actions import (
 )
 from mrcore.cluster.chord.config import ChordConfig
 from mrcore.cluster.chord.values import ValueNode
-from mrcore.distributed.members.contact import is_true, parse_contact
-from mrcore.distributed.members.entries import is_over, join_entries
+from mrcore.distributed.members.contact import has_valid_position, parse_contact
+from mrcore.distributed.members.entries import is_entry_expired, join_entries
 from mrcore.errors import ProtocolError
 
 TYPE_CHECKING = False
@@ -44,10 +44,10 @@ COPIES = 3
 MONITOR_S = 30.0
 """How often a member looks up its own position through other members, to detect a broken ring."""
 _RING = struct.Struct("<Q")
-End = EndLookup | EndRead | EndVisit | EndWrite
+RingResult = EndLookup | EndRead | EndVisit | EndWrite
 E = TypeVar("E", EndLookup, EndRead, EndVisit, EndWrite)
 
-_is_known = functools.lru_cache(4096)(is_true)  # messages name the same members repeatedly
+_has_valid_position_cached = functools.lru_cache(4096)(has_valid_position)  # messages name the same members repeatedly
 
 
 class Ring:
@@ -76,18 +76,18 @@ class Ring:
         note: Callable[[str], None],
     ) -> None:
         self.me = me
-        self._say = send
+        self._send = send
         self._announce = announce
         self._rng = rng
         self._note = note
         self.number = 0
         self._timers: list[tuple[int, int, TimerKind, int, ValueNode]] = []
-        self._asked: dict[int, Callable[[End], None]] = {}
-        self._count = 0
-        self._set = 0
+        self._callbacks: dict[int, Callable[[RingResult], None]] = {}
+        self._request_count = 0
+        self._timer_count = 0
         self._members: tuple[Member, ...] = ()
-        self._next_look = 0.0
-        self._is_used = False
+        self._next_self_check = 0.0
+        self._is_incarnation_used = False
         self.is_joining = False
         self.node = self._new_node()
 
@@ -107,20 +107,24 @@ class Ring:
         """Whether this process is a member, and holds values."""
         return bool(self.node.successors)
 
-    def visit(self, number: int) -> None:
+    def use_as_client(self, number: int) -> None:
         """Directs requests to the given ring from now on, without joining it."""
         if number != self.number and not self.is_joining:
-            self._begin(number)
+            self._switch_ring(number)
 
-    def found(self, number: int, founders: Sequence[Member]) -> None:
+    def create_ring(self, number: int, founders: Sequence[Member]) -> None:
         """Creates a ring with the other founding members, who all receive the same list.
 
         Does nothing if the list has an earlier incarnation of this process.
         """
-        if (number != self.number or not self.is_member) and self.me.member in founders and not self._is_used:
-            self._begin(number)
-            self._is_used = True
-            self._do(self.node.start(founders))
+        if (
+            (number != self.number or not self.is_member)
+            and self.me.member in founders
+            and not self._is_incarnation_used
+        ):
+            self._switch_ring(number)
+            self._is_incarnation_used = True
+            self._execute_actions(self.node.start(founders))
 
     def join(self, number: int, contacts: Iterable[Member]) -> None:
         """Joins a ring, unless this process is a member of it."""
@@ -129,19 +133,19 @@ class Ring:
 
     def join_anew(self, number: int, contacts: Iterable[Member]) -> None:
         """Joins a ring at a new position."""
-        self._begin(number)
-        self._is_used = True
+        self._switch_ring(number)
+        self._is_incarnation_used = True
         self.is_joining = True
-        self._do(self.node.join(contacts))
+        self._execute_actions(self.node.join(contacts))
 
     def leave(self) -> None:
         """Hands this process's values over to other members, and leaves the ring."""
         if self.is_member:
-            self._do(self.node.hand_over())
-            self._do(self.node.leave())
-            self._begin(0)
+            self._execute_actions(self.node.hand_over())
+            self._execute_actions(self.node.leave())
+            self._switch_ring(0)
 
-    def _begin(self, number: int) -> None:
+    def _switch_ring(self, number: int) -> None:
         """Replaces the Chord node with a fresh one for the given ring, keeping the stored values.
 
         If the current incarnation was in a ring, takes the next one, so that peers cannot confuse the two.
@@ -149,9 +153,9 @@ class Ring:
         self.close()
         self.number = number
         self._members = ()
-        if self._is_used:
+        if self._is_incarnation_used:
             self.me = self.me._replace(life=self.me.life + 1)
-            self._is_used = False
+            self._is_incarnation_used = False
             self._announce(self.me)  # otherwise the next ring would be created with the old incarnation
         values = self.node.values
         self.node = self._new_node()
@@ -161,52 +165,54 @@ class Ring:
 
     def close(self) -> None:
         """Completes all pending requests with an empty result, because their replies will never arrive."""
-        for request_id in list(self._asked):
-            self._tell(EndLookup(request_id, 0, None))
+        for request_id in list(self._callbacks):
+            self._complete_request(EndLookup(request_id, 0, None))
 
     # ---- requests ------------------------------------------------------------------------------------
 
     def look_up(self, place: int, then: Callable[[EndLookup], None]) -> None:
         """Finds the member that owns a ring position, and passes the result to ``then``."""
-        self._do(self.node.look_up(place, self._expect(EndLookup, then)))
+        self._execute_actions(self.node.look_up(place, self._register_callback(EndLookup, then)))
 
     def survey(self, then: Callable[[EndVisit], None]) -> int:
         """Asks every member for its neighbours, and calls ``then`` once for each. Returns the number of members."""
         for member in self._members:
             empty_result = functools.partial(EndVisit, member=member, predecessor=None)
-            self._do(self.node.visit(member, self._expect(EndVisit, then, empty_result)))
+            self._execute_actions(self.node.visit(member, self._register_callback(EndVisit, then, empty_result)))
         return len(self._members)
 
     def read(self, place: int, then: Callable[[EndRead], None]) -> None:
         """Reads the value at a ring position, and passes the result to ``then``."""
-        number = self._expect(EndRead, then, lambda number: EndRead(number, place, None, 0))
-        self._do(self.node.read(place, number))
+        number = self._register_callback(EndRead, then, lambda number: EndRead(number, place, None, 0))
+        self._execute_actions(self.node.read(place, number))
 
     def write(self, place: int, state: bytes, then: Callable[[EndWrite], None]) -> None:
         """Merges a state into the value at a ring position, and passes the result to ``then``."""
-        number = self._expect(EndWrite, then, lambda number: EndWrite(number, place, 0))
-        self._do(self.node.write(place, state, number))
+        number = self._register_callback(EndWrite, then, lambda number: EndWrite(number, place, 0))
+        self._execute_actions(self.node.write(place, state, number))
 
-    def _expect(self, kind: type[E], then: Callable[[E], None], empty_result: Callable[[int], E] | None = None) -> int:
+    def _register_callback(
+        self, kind: type[E], then: Callable[[E], None], empty_result: Callable[[int], E] | None = None
+    ) -> int:
         """Registers the callback for a request, and returns the request's id.
 
         ``empty_result`` builds the result to deliver if this process leaves the ring before the reply arrives.
         """
-        self._count += 1
-        number = self._count
+        self._request_count += 1
+        number = self._request_count
 
-        def deliver(result: End) -> None:
+        def deliver(result: RingResult) -> None:
             if isinstance(result, kind):
                 then(result)
             elif empty_result is not None:
                 then(empty_result(number))
 
-        self._asked[number] = deliver
+        self._callbacks[number] = deliver
         return number
 
     # ---- messages and time ------------------------------------------------------------------------------
 
-    def hear(self, body: bytes) -> None:
+    def receive_message(self, body: bytes) -> None:
         """Handles a ring message from another member. Messages for another ring are ignored.
 
         Raises:
@@ -214,30 +220,30 @@ class Ring:
         """
         (number,) = _RING.unpack_from(body)
         message = messages.decode(body[_RING.size :])
-        if not all(_is_known(member) for member in messages.members_in(message) if member.name):
+        if not all(_has_valid_position_cached(member) for member in messages.members_in(message) if member.name):
             raise ProtocolError(
                 "a hash ring message lists a member at a position that does not match the member's name"
             )
         if number == self.number:
-            self._do(self.node.handle_message(message))
+            self._execute_actions(self.node.handle_message(message))
 
     @property
     def timeout_s(self) -> float | None:
         """The number of seconds until the next timer fires, or None if there is none."""
         return max(0.0, (self._timers[0][0] - time.monotonic_ns()) / 1e9) if self._timers else None
 
-    def look_after(self, now_ns: int) -> None:
+    def run_timers(self, now_ns: int) -> None:
         """Fires the due timers, and periodically drops expired entries and checks this member's position."""
         while self._timers and self._timers[0][0] <= now_ns:
             _, _, kind, number, node = heapq.heappop(self._timers)
             if node is self.node:
-                self._do(node.handle_timer(kind, number))
-        if self.is_member and time.monotonic() >= self._next_look:
-            self._next_look = time.monotonic() + MONITOR_S * self._rng.uniform(0.75, 1.25)
-            self.node.drop(lambda state: is_over(state, time.time()))
-            self._look_for_myself()
+                self._execute_actions(node.handle_timer(kind, number))
+        if self.is_member and time.monotonic() >= self._next_self_check:
+            self._next_self_check = time.monotonic() + MONITOR_S * self._rng.uniform(0.75, 1.25)
+            self.node.drop(lambda state: is_entry_expired(state, time.time()))
+            self._check_own_position()
 
-    def _look_for_myself(self) -> None:
+    def _check_own_position(self) -> None:
         """Looks up this member's position through two others, and rejoins if they find a different owner."""
         others = [member for member in self._members if member != self.node.me]
         if len(others) < 2:
@@ -250,26 +256,26 @@ class Ring:
                 self._note("this worker dropped out of the ring, and is rejoining it")
                 self.join_anew(self.number, contacts)
 
-        self._do(node.look_up(node.me.id, self._expect(EndLookup, on_result), contacts))
+        self._execute_actions(node.look_up(node.me.id, self._register_callback(EndLookup, on_result), contacts))
 
-    def _do(self, actions: Sequence[Action]) -> None:
+    def _execute_actions(self, actions: Sequence[Action]) -> None:
         """Executes the Chord node's actions: sends messages, sets timers, and delivers results."""
         node = self.node
         for action in actions:
             match action:
                 case Send():
                     body = b"r" + _RING.pack(self.number) + messages.encode(action.message)
-                    self._say(parse_contact(action.message.to.name).addresses, body)
+                    self._send(parse_contact(action.message.to.name).addresses, body)
                 case SetTimer():
-                    self._set += 1
+                    self._timer_count += 1
                     due_ns = time.monotonic_ns() + action.after_ns
-                    heapq.heappush(self._timers, (due_ns, self._set, action.kind, action.number, node))
+                    heapq.heappush(self._timers, (due_ns, self._timer_count, action.kind, action.number, node))
                 case ReportMembership():
                     self.is_joining = False
                     self._announce(self.me._replace(ring=self.number if action.is_member else 0))
                 case EndLookup() | EndRead() | EndVisit() | EndWrite():
-                    self._tell(action)
+                    self._complete_request(action)
 
-    def _tell(self, result: End) -> None:
-        if (callback := self._asked.pop(result.number, None)) is not None:
+    def _complete_request(self, result: RingResult) -> None:
+        if (callback := self._callbacks.pop(result.number, None)) is not None:
             callback(result)

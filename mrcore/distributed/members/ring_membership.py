@@ -19,10 +19,10 @@ if TYPE_CHECKING:
     from mrcore.distributed.members.contact import Contact
 
 _S = 1_000_000_000
-AGAIN_NS = 3 * _S  # the delay before an invitation is repeated
+REINVITE_NS = 3 * _S  # the delay before an invitation is repeated
 SETTLE_NS = 5 * _S
 """A ring is created only after none was seen for this long, because a restarted coordinator learns gradually."""
-FEW_NS = 30 * _S  # the ring is dissolved after this long with too few hosts
+DISSOLVE_NS = 30 * _S  # the ring is dissolved after this long with too few hosts
 CONTACTS = 8
 
 
@@ -67,9 +67,9 @@ class RingMembership:
         # When a ring was last seen, and when there were last enough hosts.
         self._seen_ns = now_ns
         self._enough_ns = now_ns
-        self._asked: dict[str, int] = {}  # when each worker was last invited
+        self._invited_at: dict[str, int] = {}  # when each worker was last invited
 
-    def look(self, workers: Mapping[str, Contact], now_ns: int, now_ms: int) -> list[Invitation]:
+    def plan_invitations(self, workers: Mapping[str, Contact], now_ns: int, now_ms: int) -> list[Invitation]:
         """Returns the invitations to send now, so that the ring has one member per host.
 
         Args:
@@ -77,7 +77,9 @@ class RingMembership:
             now_ns: the monotonic time.
             now_ms: the Unix time, which becomes the id of a new ring.
         """
-        self._asked = {name: invited_ns for name, invited_ns in self._asked.items() if now_ns - invited_ns < AGAIN_NS}
+        self._invited_at = {
+            name: invited_ns for name, invited_ns in self._invited_at.items() if now_ns - invited_ns < REINVITE_NS
+        }
         self.ring = main_ring(workers.values())
         worker_by_host: dict[str, str] = {}  # the worker that is or will be each host's ring member
         for name in sorted(workers, key=lambda name: (workers[name].ring != self.ring, name)):
@@ -87,21 +89,25 @@ class RingMembership:
             self._enough_ns = now_ns
         if self.ring:
             self._seen_ns = now_ns
-            if now_ns - self._enough_ns > FEW_NS:
-                return self._ask([Invitation(name, 0) for name, worker in workers.items() if worker.ring], now_ns)
+            if now_ns - self._enough_ns > DISSOLVE_NS:
+                return self._skip_recently_invited(
+                    [Invitation(name, 0) for name, worker in workers.items() if worker.ring], now_ns
+                )
             surplus = [name for name, worker in workers.items() if worker.ring and name != worker_by_host[worker.host]]
             contacts = [worker for worker in workers.values() if worker.ring == self.ring][:CONTACTS]
             joiners = [name for name in worker_by_host.values() if workers[name].ring != self.ring]
             invitations = [Invitation(name, self.ring, contacts=tuple(contacts)) for name in joiners]
-            return self._ask([*invitations, *(Invitation(name, 0) for name in surplus)], now_ns)
+            return self._skip_recently_invited([*invitations, *(Invitation(name, 0) for name in surplus)], now_ns)
         if self.hosts < self._hosts_min or now_ns - self._seen_ns < SETTLE_NS:
             return []
         self._seen_ns = now_ns
         founders = tuple([workers[name] for name in sorted(worker_by_host.values())])
-        return self._ask([Invitation(name, now_ms, first=founders) for name in worker_by_host.values()], now_ns)
+        return self._skip_recently_invited(
+            [Invitation(name, now_ms, first=founders) for name in worker_by_host.values()], now_ns
+        )
 
-    def _ask(self, invitations: list[Invitation], now_ns: int) -> list[Invitation]:
+    def _skip_recently_invited(self, invitations: list[Invitation], now_ns: int) -> list[Invitation]:
         """Returns the invitations to workers that were not invited recently, and records them as sent."""
-        due = [invitation for invitation in invitations if invitation.to not in self._asked]
-        self._asked.update((invitation.to, now_ns) for invitation in due)
+        due = [invitation for invitation in invitations if invitation.to not in self._invited_at]
+        self._invited_at.update((invitation.to, now_ns) for invitation in due)
         return due

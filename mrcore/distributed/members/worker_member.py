@@ -53,10 +53,10 @@ class WorkerMember:
             note(f"this worker cannot join the membership protocol: {error}")
             return None
 
-    def look_after(self, jobs: Iterable[Seeker], *, has_coordinator: bool) -> None:
+    def publish_and_seek(self, jobs: Iterable[Seeker], *, has_coordinator: bool) -> None:
         """Publishes due locations and, while the coordinator is down, looks up the outputs that jobs wait for."""
-        self.locations.look_after(has_coordinator=has_coordinator)
-        self.parts.look_after()
+        self.locations.publish_due(has_coordinator=has_coordinator)
+        self.parts.publish_due()
         now = time.monotonic()
         if not has_coordinator and now >= self._next_seek and self.node.ring.number:
             self._next_seek = now + SEEK_S

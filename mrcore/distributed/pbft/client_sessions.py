@@ -11,7 +11,7 @@ import time
 from typing import Protocol
 
 from mrcore.cluster.pbft.messages import decode_request
-from mrcore.distributed.pbft.clients import key_of_client, listening
+from mrcore.distributed.pbft.clients import key_of_client, subscription_statement
 from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError
 from mrcore.net.incoming import IncomingConnection
 from mrcore.net.tcp import End
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
     from mrcore.cluster.pbft.messages import Request
     from mrcore.net.event_loop import EventLoop
-    from mrcore.net.greeting import Known
+    from mrcore.net.greeting import AuthenticatedConnection
     from mrcore.net.signatures import SignatureVerifier
     from mrcore.wire.ordered_messages import ReplicaStatus, ToClient
 
@@ -63,7 +63,7 @@ class SessionsOwner(Protocol):
     def take_request(self, request: Request) -> None: ...
     def take_blobs(self, client: str, message: OfferBlobs | AskPiece | BlobPiece) -> None: ...
 
-    def meet(self, client: str) -> None:
+    def on_client_connected(self, client: str) -> None:
         """Called when a client connects. Messages on its previous connection may have been lost."""
         ...
 
@@ -71,7 +71,7 @@ class SessionsOwner(Protocol):
         """Returns a signature for the outputs of a step, or empty bytes if the step is incomplete."""
         ...
 
-    def lose(self, client: str, connection: int, *, is_broken: bool) -> None:
+    def on_client_lost(self, client: str, connection: int, *, is_broken: bool) -> None:
         """Called when a client has closed its connection, or has not reconnected in time."""
         ...
 
@@ -86,9 +86,9 @@ class _Client:
         self.gone_at = time.monotonic()
         # The number of the client's ordered connection, and of the last piece of it that the client acknowledged.
         self.number = 0
-        self.have = 0
+        self.acknowledged = 0
         self.pieces: collections.deque[Said] = collections.deque()
-        self.held = 0  # the total size of the pieces
+        self.buffered_bytes = 0  # the total size of the pieces
 
 
 class ClientSessions:
@@ -115,19 +115,19 @@ class ClientSessions:
 
     # ---- connections ----------------------------------------------------------------------------------
 
-    def admit(self, known: Known) -> None:
+    def admit(self, known: AuthenticatedConnection) -> None:
         """Starts serving a connection from a worker or driver, and sends it this coordinator's identity."""
-        link = IncomingConnection(known, FROM_CLIENT.size_max, self._take, self._end)
+        link = IncomingConnection(known, FROM_CLIENT.size_max, self._handle_message, self._on_link_closed)
         self._links[link] = None
         link.send(TO_CLIENT.encode(self._me))
         link.start(self._loop)
 
-    def _take(self, link: IncomingConnection, payload: memoryview) -> None:
+    def _handle_message(self, link: IncomingConnection, payload: memoryview) -> None:
         message = FROM_CLIENT.decode(payload)
         assert not isinstance(message, UnknownMessage)
         match message:
             case Listen():
-                self._listen(link, message)
+                self._handle_subscription(link, message)
             case Order():
                 request = decode_request(message.request)
                 # Other names would bypass the limit of one request per client at a time.
@@ -145,29 +145,32 @@ class ClientSessions:
                 # Only drivers may upload, because other clients could fill the disk.
                 self._owner.take_blobs(link.name, message)
 
-    def _listen(self, link: IncomingConnection, message: Listen) -> None:
+    def _handle_subscription(self, link: IncomingConnection, message: Listen) -> None:
         """Authenticates a subscription, drops acknowledged pieces, and resends the rest if it is a new one."""
         public_key = key_of_client(message.client)
-        if not self._signatures.holds(public_key, listening(self._binding), message.proof):
+        if not self._signatures.holds(public_key, subscription_statement(self._binding), message.proof):
             raise AuthenticationError("the client subscribed in another client's name")
         if link.name not in ("", message.client):
             raise ProtocolError("the client uses two names on one connection")
         client = self._clients.setdefault(message.client, _Client())
         if client.link is not link:
-            self._owner.meet(message.client)
+            self._owner.on_client_connected(message.client)
         is_new = client.link is not link or client.number != message.connection
         link.name = message.client
         client.link = link
         client.number = message.connection
-        client.have = message.number
-        while client.pieces and (client.pieces[0].connection, client.pieces[0].number) <= (client.number, client.have):
-            client.held -= len(client.pieces.popleft().data)
+        client.acknowledged = message.number
+        while client.pieces and (client.pieces[0].connection, client.pieces[0].number) <= (
+            client.number,
+            client.acknowledged,
+        ):
+            client.buffered_bytes -= len(client.pieces.popleft().data)
         if is_new:
             for piece in client.pieces:
                 if piece.connection == client.number:
                     link.send(TO_CLIENT.encode(piece))
 
-    def _end(self, link: IncomingConnection, error: MrcoreError | None = None) -> None:
+    def _on_link_closed(self, link: IncomingConnection, error: MrcoreError | None = None) -> None:
         """Cleans up a closed connection. Reports the client as gone at once only if it closed in an orderly way."""
         if error is not None:
             self._owner.note(f"refused a client: {error}")
@@ -184,16 +187,16 @@ class ClientSessions:
 
     def _lose(self, name: str, client: _Client, *, is_broken: bool) -> None:
         del self._clients[name]
-        self._owner.lose(name, client.number, is_broken=is_broken)
+        self._owner.on_client_lost(name, client.number, is_broken=is_broken)
 
-    def look(self, callers: Mapping[str, int]) -> None:
+    def expire_clients(self, callers: Mapping[str, int]) -> None:
         """Reports the clients that have been disconnected for longer than :data:`GONE_S`.
 
         Args:
             callers: the state machine's current clients, with their connection numbers.
         """
         for link in [link for link in self._links if link.connection.end is End.SILENT]:
-            self._end(link)  # the client read too slowly, and the loop no longer watches it
+            self._on_link_closed(link)  # the client read too slowly, and the loop no longer watches it
         for name, number in callers.items():
             # Keep an existing entry, which may have a newer connection than the state machine knows.
             if name not in self._clients:
@@ -217,15 +220,15 @@ class ClientSessions:
         if client is not None and client.link is not None:
             client.link.send(TO_CLIENT.encode(message))
 
-    def say(self, name: str, piece: Said) -> None:
+    def send_output(self, name: str, piece: Said) -> None:
         """Buffers a piece of the state machine's output, and sends it to the client now or after it reconnects."""
         client = self._clients.setdefault(name, _Client())
-        if (piece.connection, piece.number) <= (client.number, client.have):
+        if (piece.connection, piece.number) <= (client.number, client.acknowledged):
             return
         client.pieces.append(piece)
-        client.held += len(piece.data)
-        while client.held > HELD_BYTES_MAX:
-            client.held -= len(client.pieces.popleft().data)
+        client.buffered_bytes += len(piece.data)
+        while client.buffered_bytes > HELD_BYTES_MAX:
+            client.buffered_bytes -= len(client.pieces.popleft().data)
         if client.link is not None and piece.connection == client.number:
             client.link.send(TO_CLIENT.encode(piece))
 
@@ -233,4 +236,4 @@ class ClientSessions:
         """Drops all buffered output, because the state machine will emit it again during replay."""
         for client in self._clients.values():
             client.pieces.clear()
-            client.held = 0
+            client.buffered_bytes = 0

@@ -49,7 +49,7 @@ def number_of_coordinator(name: str) -> int:
     return number if name == name_of_coordinator(number) else -1
 
 
-def listening(binding: bytes) -> bytes:
+def subscription_statement(binding: bytes) -> bytes:
     """Returns the bytes that a client signs to subscribe to its output.
 
     Args:
@@ -58,7 +58,7 @@ def listening(binding: bytes) -> bytes:
     return _LISTEN + binding
 
 
-def speaking(binding: bytes) -> bytes:
+def identity_statement(binding: bytes) -> bytes:
     """Returns the bytes that a coordinator signs to prove its identity to a client.
 
     All coordinators have the same tokens, so without this proof a Byzantine one could impersonate another.

@@ -25,7 +25,7 @@ from typing import NamedTuple, Protocol
 
 import msgspec
 
-from mrcore.distributed.contained import told
+from mrcore.distributed.contained import describe_exception
 from mrcore.distributed.coordinator.machine import Machine
 from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
 from mrcore.distributed.pbft.clients import is_coordinator, key_of_client
@@ -42,12 +42,12 @@ from mrcore.distributed.pbft.ordered_connection import OrderedConnection
 from mrcore.distributed.pbft.receipts import certified
 from mrcore.distributed.pbft.step_loop import StepLoop
 from mrcore.errors import ProtocolError
-from mrcore.net.greeting import Known
+from mrcore.net.greeting import AuthenticatedConnection
 from mrcore.net.process_clock import ProcessClock
 from mrcore.net.signatures import SignatureVerifier
 from mrcore.net.tcp import End
 from mrcore.scheduler.config import SchedulerConfig
-from mrcore.wire.greetings import SPOKEN, Role
+from mrcore.wire.greetings import SUPPORTED_VERSIONS, Role
 from mrcore.wire.handshake import Peer
 from mrcore.wire.ordered_messages import (
     DONE,
@@ -85,10 +85,10 @@ QUIET_NS = 2_000_000_000
 """The interval between clock ticks while a job is running, and otherwise."""
 
 
-class Outside(LocalBlobs, Protocol):
+class MachineEffects(LocalBlobs, Protocol):
     """The state machine's side effects. They return nothing, so they cannot influence its state."""
 
-    def say(self, client: str, connection: int, number: int, data: bytes, *, is_over: bool) -> None:
+    def emit_output(self, client: str, connection: int, number: int, data: bytes, *, is_over: bool) -> None:
         """Sends a numbered piece of output to a client. A replay may send it again with the same number."""
         ...
 
@@ -159,22 +159,22 @@ class ClusterMachine:
         outside: receives the output and other side effects.
 
     Attributes:
-        said: a hash chain of all output sent to clients.
+        output_hash: a hash chain of all output sent to clients.
     """
 
-    def __init__(self, facts: Facts, outside: Outside) -> None:
+    def __init__(self, facts: Facts, outside: MachineEffects) -> None:
         self._facts = facts
         self._outside = outside
         self._signatures = SignatureVerifier()
-        self._begin(_Life(b"", 0, 0, b""))
+        self._start_incarnation(_Life(b"", 0, 0, b""))
 
-    def _begin(self, life: _Life) -> None:
+    def _start_incarnation(self, life: _Life) -> None:
         """Starts a fresh server from the given state, discarding the previous one."""
         facts = self._facts
         self._life = life
         self._steps = list[_Step]()
         self._size = 0
-        self.said = life.said
+        self.output_hash = life.said
         self._callers: dict[str, _Caller] = {}
         self._fds = itertools.count(1)
         self._time = OrderTime(life.time_ns)
@@ -187,12 +187,12 @@ class ClusterMachine:
         self._server = ClusterServer(options, self._backend, machine)
         self._loop.run(life.time_ns)
 
-    def _begin_again(self) -> None:
+    def _restart_from_ledger(self) -> None:
         """Closes the server, and starts the next incarnation from its final ledger."""
         ledger = self._server.coordinator.scheduler.snapshot()
         self._server.close()
-        self._speak()
-        self._begin(_Life(ledger, self._time.now_ns, self._clock.last, self.said))
+        self._flush_all_output()
+        self._start_incarnation(_Life(ledger, self._time.now_ns, self._clock.last, self.output_hash))
 
     @property
     def pause_ns(self) -> int:
@@ -222,19 +222,19 @@ class ClusterMachine:
     def snapshot(self) -> bytes:
         """Returns the state. It is the same at all replicas that have run the same requests."""
         if self._size > max(EVENTS_BYTES, 2 * len(self._life.ledger)):
-            self._begin_again()
-        return msgspec.msgpack.encode(_State(self._life, self._steps, self.said))
+            self._restart_from_ledger()
+        return msgspec.msgpack.encode(_State(self._life, self._steps, self.output_hash))
 
     def restore(self, data: bytes) -> None:
         """Restores a snapshot from any replica by replaying its requests."""
         state = msgspec.msgpack.decode(data, type=_State)
         self._outside.forget()
-        self._begin(state.life)
+        self._start_incarnation(state.life)
         for step in state.steps:
             self._run(step)
-            self._keep(step)
+            self._log_step(step)
 
-    def _keep(self, step: _Step) -> None:
+    def _log_step(self, step: _Step) -> None:
         """Adds an executed batch to the requests that a snapshot replays."""
         self._steps.append(step)
         self._size += sum([len(data) + 100 for _, data in step.requests])
@@ -265,10 +265,10 @@ class ClusterMachine:
             self.restore(msgspec.msgpack.encode(_State(self._life, self._steps, b"")))
             if len(requests) > 1:
                 return [self.execute(time_ns, [request])[0] for request in requests]
-            self._outside.note(f"skipped a request that cannot be executed: {told(error)}")
-            self._begin_again()
+            self._outside.note(f"skipped a request that cannot be executed: {describe_exception(error)}")
+            self._restart_from_ledger()
             return [REFUSED]
-        self._keep(step)
+        self._log_step(step)
         return results
 
     def _run(self, step: _Step) -> list[bytes]:
@@ -277,21 +277,21 @@ class ClusterMachine:
         self._time.now_ns = now_ns
         for caller in [caller for caller in self._callers.values() if now_ns - caller.heard_ns > AWAY_NS]:
             self._end(caller, End.RESET)
-        results = [self._take(client, data) for client, data in step.requests]
+        results = [self._execute_request(client, data) for client, data in step.requests]
         self._loop.run(self._time.now_ns)
-        self._speak()
+        self._flush_all_output()
         return results
 
-    def _take(self, client: str, data: bytes) -> bytes:
+    def _execute_request(self, client: str, data: bytes) -> bytes:
         try:
             message = decode_ordered(data)
         except ProtocolError:
             return REFUSED
         if isinstance(message, Words):
-            return self._hear(client, message)
-        return self._notice(client, message) if is_coordinator(client) else REFUSED
+            return self._receive_client_data(client, message)
+        return self._handle_lost_clients(client, message) if is_coordinator(client) else REFUSED
 
-    def _hear(self, client: str, message: Words) -> bytes:
+    def _receive_client_data(self, client: str, message: Words) -> bytes:
         """Feeds a client's bytes to the server, opening its connection first if it is new.
 
         Returns ``DONE``, ``REFUSED`` if the client is not admitted, or ``UNKNOWN`` for a stale or unknown connection.
@@ -302,7 +302,7 @@ class ClusterMachine:
                 return UNKNOWN
             if abs(message.connection * 1000 - self._time.now_ns) > AWAY_NS:
                 return REFUSED
-            if not self._is_let_in(client, message.introduction, message.authority):
+            if not self._is_authorized(client, message.introduction, message.authority):
                 return REFUSED
             if caller is not None:
                 self._end(caller, End.RESET)
@@ -311,12 +311,12 @@ class ClusterMachine:
             return UNKNOWN
         caller.heard_ns = self._time.now_ns
         caller.connection.arrive(message.data)
-        self._loop.stir(caller.connection.fd)
+        self._loop.signal_readable(caller.connection.fd)
         if message.ending is not Ending.NOT:
             self._end(caller, End.ORDERLY if message.ending is Ending.ORDERLY else End.RESET)
         return DONE
 
-    def _is_let_in(self, client: str, introduction: Introduction, authority: bytes) -> bool:
+    def _is_authorized(self, client: str, introduction: Introduction, authority: bytes) -> bool:
         """Returns whether ``authority`` has certified the client's key as that of a worker or driver."""
         role = Role(introduction.role)
         if role not in (Role.WORKER, Role.DRIVER):
@@ -330,18 +330,22 @@ class ClusterMachine:
         connection = OrderedConnection(next(self._fds), self._loop.watch)
         caller = _Caller(client, number, authority, connection)
         self._callers[client] = caller
-        self._backend.admit(Known(connection, Peer(Role(who.role), who.identity, SPOKEN.newest, is_newer=False), b""))
+        self._backend.admit(
+            AuthenticatedConnection(
+                connection, Peer(Role(who.role), who.identity, SUPPORTED_VERSIONS.newest, is_newer=False), b""
+            )
+        )
         return caller
 
     def _end(self, caller: _Caller, end: End) -> None:
         """Signals the end of a connection to the server, flushes its output, and removes the client."""
         if not caller.connection.has_ended:
             caller.connection.end = end
-            self._loop.stir(caller.connection.fd)
-        self._say(caller)
+            self._loop.signal_readable(caller.connection.fd)
+        self._flush_output(caller)
         del self._callers[caller.name]
 
-    def _notice(self, coordinator: str, message: Noticed) -> bytes:
+    def _handle_lost_clients(self, coordinator: str, message: Noticed) -> bytes:
         """Records that a coordinator lost some clients. Since f may lie, f + 1 reports close a connection."""
         needed = self._facts.members.faulty + 1
         for client, number, is_broken in message.gone:
@@ -356,21 +360,21 @@ class ClusterMachine:
 
     # ---- output -------------------------------------------------------------------------------
 
-    def _speak(self) -> None:
+    def _flush_all_output(self) -> None:
         for caller in list(self._callers.values()):
-            self._say(caller)
+            self._flush_output(caller)
             if caller.connection.has_ended:
                 del self._callers[caller.name]
 
-    def _say(self, caller: _Caller) -> None:
+    def _flush_output(self, caller: _Caller) -> None:
         """Emits a client's pending output as numbered pieces, and adds each to the hash chain."""
         data = caller.connection.take()
         is_over = caller.connection.has_ended
         for start in range(0, max(len(data), int(is_over)), PIECE_BYTES_MAX):
             piece = data[start : start + PIECE_BYTES_MAX]
             caller.said += 1
-            hasher = hashlib.sha256(self.said + f"{caller.name} {caller.number} {caller.said} ".encode())
+            hasher = hashlib.sha256(self.output_hash + f"{caller.name} {caller.number} {caller.said} ".encode())
             hasher.update(piece)
-            self.said = hasher.digest()
+            self.output_hash = hasher.digest()
             is_last = is_over and start + PIECE_BYTES_MAX >= len(data)
-            self._outside.say(caller.name, caller.number, caller.said, piece, is_over=is_last)
+            self._outside.emit_output(caller.name, caller.number, caller.said, piece, is_over=is_last)

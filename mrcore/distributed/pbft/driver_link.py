@@ -40,11 +40,11 @@ class OrderedDriverLink(DriverLink):
         super().__init__(loop, opening, owner, lambda connected, fail: self._dial(party, connected, fail))
 
     def _dial(self, party: Party, connected: Callable[..., None], fail: Callable[..., None]) -> QuorumLink:
-        self._group = QuorumLink(self._loop, party, connected, fail, self._hear)
-        self._group.files.late = lambda step, reason: self._owner.take(JobWaits(step, reason))
+        self._group = QuorumLink(self._loop, party, connected, fail, self._on_file_message)
+        self._group.files.on_upload_delayed = lambda step, reason: self._owner.take(JobWaits(step, reason))
         return self._group
 
-    def _hear(self, message: AskPiece | BlobPiece | None) -> None:
+    def _on_file_message(self, message: AskPiece | BlobPiece | None) -> None:
         if isinstance(message, AskPiece):  # a driver only serves pieces, and never requests any
             self._owner.take(message)
 
@@ -58,7 +58,7 @@ class OrderedDriverLink(DriverLink):
     def submit(self, step: str, submission: Submission) -> None:
         """Submits a step when enough coordinators have its files."""
         submit_step = super().submit
-        self._group.files.spread(step, blobs_of(submission.payload), lambda: submit_step(step, submission))
+        self._group.files.replicate_blobs(step, blobs_of(submission.payload), lambda: submit_step(step, submission))
 
     def pass_on(self, message: ToDriver) -> None:
         """Delivers a message to the owner, first adding each replica's own status to a cluster view."""

@@ -70,7 +70,7 @@ def make_keys(folder: bytes, addresses: Sequence[Address], *, replace: bool = Fa
     if len({*addresses}) < len(addresses):
         raise UsageError("--peers names a coordinator twice: give each its own address")
     owner, serial, state = (
-        _earlier(folder, len(addresses)) if replace else (SigningKey(), 1, secrets.token_bytes(KEY_BYTES))
+        _read_owner_file(folder, len(addresses)) if replace else (SigningKey(), 1, secrets.token_bytes(KEY_BYTES))
     )
     if not replace and os.path.lexists(os.path.join(folder, OWNER.encode())):
         raise OutputExistsError(f"keys already exist: {shown(folder)}: name another directory, or use --replace")
@@ -99,12 +99,12 @@ def make_keys(folder: bytes, addresses: Sequence[Address], *, replace: bool = Fa
         OWNER: [line_of(SIGN, owner.seed), secret, group],  # written last, so its presence implies all the others
     }
     for name, lines in files.items():
-        text = b"\n".join([b"# " + _WHAT[name.partition("-")[0].partition(".")[0]].encode(), *lines, b""])
+        text = b"\n".join([b"# " + _FILE_COMMENTS[name.partition("-")[0].partition(".")[0]].encode(), *lines, b""])
         write_secret(os.path.join(folder, name.encode()), text, replace=replace)
     return members
 
 
-_WHAT = {
+_FILE_COMMENTS = {
     "worker": "For worker machines.",
     "driver": "For users who run jobs. This file allows running any code on all workers.",
     "coordinator": "For one coordinator. No other machine may have this file.",
@@ -112,7 +112,7 @@ _WHAT = {
 }
 
 
-def _earlier(folder: bytes, size: int) -> tuple[SigningKey, int, bytes]:
+def _read_owner_file(folder: bytes, size: int) -> tuple[SigningKey, int, bytes]:
     """Returns the owner's key, the serial number of the next list, and the state secret."""
     path = os.path.join(folder, OWNER.encode())
     if not os.path.lexists(path):

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.distributed.driver.submissions import TaskBlob
     from mrcore.executors.coordinator.coordinator import Batch, Coordinator
     from mrcore.net.event_loop import EventLoop
-    from mrcore.net.greeting import Known
+    from mrcore.net.greeting import AuthenticatedConnection
     from mrcore.scheduler.ledger import Ledger
     from mrcore.wire.view_messages import SeenLog
 
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 class LocalBlobs(Protocol):
     """This replica's store of job files. Its actions do not affect the replicated state."""
 
-    def settle(self, step: str, blobs: Sequence[TaskBlob]) -> None:
+    def fetch_missing_blobs(self, step: str, blobs: Sequence[TaskBlob]) -> None:
         """Downloads any of a step's files that are missing here."""
         ...
 
@@ -65,7 +65,7 @@ class NoPorts:
         """Reports success without probing the port."""
         then("")
 
-    def doubt(self, coordinator: Coordinator, output: AttemptId, reason: LossReason) -> None:
+    def verify_unreachable(self, coordinator: Coordinator, output: AttemptId, reason: LossReason) -> None:
         """Does nothing. If a worker is really unreachable, other readers will report it too."""
 
 
@@ -167,23 +167,23 @@ class OrderedBackend:
         self._ledger = ledger
         self._files = files
         self.blobs: BlobStore = ClaimedBlobs(files)
-        self.safe = f"while at most {(size - 1) // 3} of {size} coordinators are faulty, down or cut off"
-        self.admit: Callable[[Known], None]
+        self.durability = f"while at most {(size - 1) // 3} of {size} coordinators are faulty, down or cut off"
+        self.admit: Callable[[AuthenticatedConnection], None]
 
     def open_log(self) -> OrderedLog:
         """Returns a log that starts with the ledger of the previous incarnation."""
         return OrderedLog(self._ledger)
 
-    def listen(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
+    def listen(self, loop: EventLoop, admit: Callable[[AuthenticatedConnection], None]) -> None:
         """Stores the server's connection handler, which the state machine calls."""
         self.admit = admit
 
-    def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
         """Starts downloading missing blobs, and calls back at once: the driver has ensured that a quorum has them."""
-        self._files.settle(step, blobs)
+        self._files.fetch_missing_blobs(step, blobs)
         told()
 
-    def confirm(self, told: Callable[[SeenLog | None], None]) -> None:
+    def confirm_leadership(self, told: Callable[[SeenLog | None], None]) -> None:
         """Calls back immediately, because every request that runs here has gone through consensus."""
         told(None)
 

@@ -47,7 +47,7 @@ class OrderedConnection:
         del self._arrived[:size_max]
         return data or (None if self.end is None else b"")
 
-    def go_on(self) -> None:
+    def on_writable(self) -> None:
         """Does nothing, because sending never blocks."""
 
     def close(self) -> None:

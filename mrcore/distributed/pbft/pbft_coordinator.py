@@ -24,7 +24,7 @@ from mrcore.distributed.coordinator.blob_copies import BlobCopies
 from mrcore.distributed.coordinator.replicated import ReplicatedCoordinator
 from mrcore.distributed.coordinator.state_folder import PBFT
 from mrcore.distributed.pbft.client_sessions import ClientSessions
-from mrcore.distributed.pbft.clients import is_coordinator, key_of_client, number_of_coordinator, speaking
+from mrcore.distributed.pbft.clients import is_coordinator, key_of_client, number_of_coordinator, identity_statement
 from mrcore.distributed.pbft.cluster_machine import AWAY_NS, ClusterMachine, Facts
 from mrcore.distributed.pbft.membership import decode_membership
 from mrcore.distributed.pbft.pbft_disk import PbftDisk, open_disk
@@ -51,12 +51,12 @@ if TYPE_CHECKING:
 
     from mrcore.cluster.pbft.actions import ReportView
     from mrcore.cluster.pbft.messages import Request
-    from mrcore.distributed.coordinator.blob_copies import Copying
+    from mrcore.distributed.coordinator.blob_copies import BlobCopyMessage
     from mrcore.distributed.coordinator.server import ServerOptions
     from mrcore.distributed.driver.submissions import TaskBlob
     from mrcore.distributed.pbft.membership import Membership
     from mrcore.net.addresses import Address
-    from mrcore.net.greeting import Known
+    from mrcore.net.greeting import AuthenticatedConnection
 
 TICK_S = 1.0
 
@@ -68,7 +68,7 @@ class Ordered(msgspec.Struct, frozen=True, array_like=True, tag="ordered"):
 
 
 _ANY: Any = Introduce | Ordered | OfferBlobs | HaveBlobs | AskPiece | BlobPiece
-_DECODER: msgspec.msgpack.Decoder[Introduce | Ordered | Copying] = msgspec.msgpack.Decoder(_ANY)
+_DECODER: msgspec.msgpack.Decoder[Introduce | Ordered | BlobCopyMessage] = msgspec.msgpack.Decoder(_ANY)
 
 
 class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
@@ -114,7 +114,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         )
         binding = own_certificate(folder).binding
         self._client_sessions = ClientSessions(
-            self.loop, binding, self._signatures, Identify(self._key.sign(speaking(binding))), self
+            self.loop, binding, self._signatures, Identify(self._key.sign(identity_statement(binding))), self
         )
         self._pinned: dict[str, None] = {}  # steps whose files are kept
         self.machine = ClusterMachine(Facts(secret, members, options.tokens, options.scheduler), self)
@@ -133,7 +133,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         self._next_tick_ns = 0
         self._was_behind = False
 
-    def tell_metrics(self, told: Callable[[str], None]) -> None:
+    def request_metrics(self, told: Callable[[str], None]) -> None:
         """Passes the metrics of the cluster and of this process to the callback. Safe to call from any thread."""
         self.loop.soon(lambda: told(self.machine.metrics() + self.runner.times.text()))
 
@@ -159,11 +159,12 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         if action.is_active:
             self._note(f"coordinator {action.primary + 1} leads in view {action.view}")
 
-    # ---- state machine output: see mrcore.distributed.pbft.cluster_machine.Outside -------------------------------
+    # ---- state machine output: see mrcore.distributed.pbft.cluster_machine.MachineEffects
+    # -------------------------------
 
-    def say(self, client: str, connection: int, number: int, data: bytes, *, is_over: bool) -> None:
+    def emit_output(self, client: str, connection: int, number: int, data: bytes, *, is_over: bool) -> None:
         """Sends a reply to a client."""
-        self._client_sessions.say(client, Said(connection, number, data, is_over))
+        self._client_sessions.send_output(client, Said(connection, number, data, is_over))
 
     def forget(self) -> None:
         """Drops buffered replies and pins, because the state machine will emit them again."""
@@ -177,9 +178,9 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         """Writes a line into the log."""
         self._note(text)
 
-    def settle(self, step: str, blobs: Sequence[TaskBlob]) -> None:
+    def fetch_missing_blobs(self, step: str, blobs: Sequence[TaskBlob]) -> None:
         """Downloads any of a step's files that are missing here."""
-        self._files.soon(lambda: self._copies.settle(step, blobs))
+        self._files.soon(lambda: self._copies.on_step_logged(step, blobs))
 
     def pin(self, owner: str, names: Sequence[str]) -> None:
         """Protects blobs from eviction."""
@@ -197,7 +198,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
     def replica_status(self) -> ReplicaStatus:
         """This replica's view and sequence number."""
         replica = self.runner.replica
-        return ReplicaStatus(replica.views.view, replica.execution.last, self.machine.said)
+        return ReplicaStatus(replica.views.view, replica.execution.last, self.machine.output_hash)
 
     def take_request(self, request: Request) -> None:
         """Submits a request for ordering."""
@@ -206,24 +207,24 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
 
     def take_blobs(self, client: str, message: OfferBlobs | AskPiece | BlobPiece) -> None:
         """Handles a message of a blob transfer."""
-        self._files.soon(lambda: self._copies.take(client, message))
+        self._files.soon(lambda: self._copies.handle_message(client, message))
 
-    def meet(self, client: str) -> None:
+    def on_client_connected(self, client: str) -> None:
         """Repeats outstanding file requests to a client that has reconnected."""
-        self._files.soon(lambda: self._copies.met(client))
+        self._files.soon(lambda: self._copies.on_peer_connected(client))
 
     def prove(self, step: str) -> bytes:
         """Signs a step's outputs as this replica knows them."""
         outputs = self.machine.outputs(step)
         return self._key.sign(statement(step, outputs)) if outputs else b""
 
-    def lose(self, client: str, connection: int, *, is_broken: bool) -> None:
+    def on_client_lost(self, client: str, connection: int, *, is_broken: bool) -> None:
         """Reports a disconnected client to the group."""
-        self._files.soon(lambda: self._copies.leave(client))
+        self._files.soon(lambda: self._copies.remove_peer(client))
         if self.machine.callers.get(client) == connection:  # otherwise the client has already closed it
-            self.runner.notice(client, connection, is_broken=is_broken)
+            self.runner.report_lost_client(client, connection, is_broken=is_broken)
 
-    def _send_blobs(self, name: str, message: Copying) -> None:
+    def _send_blobs(self, name: str, message: BlobCopyMessage) -> None:
         """Sends a blob transfer message to a coordinator if the name is a number, and otherwise to a client."""
         if not name.isdigit():
             assert not isinstance(message, OfferBlobs)
@@ -237,7 +238,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         """Introduces this replica."""
         number = next(number for number, peer_link in self._links.items() if peer_link is link)
         link.send(msgspec.msgpack.encode(self._introduction(number)))
-        self._files.soon(lambda: self._copies.met(str(number)))
+        self._files.soon(lambda: self._copies.on_peer_connected(str(number)))
 
     def on_message(self, link: ReplicaConnection, payload: memoryview) -> None:
         """Raises ProtocolError: a peer sends only on its own outgoing connections."""
@@ -253,11 +254,11 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
 
     # ---- incoming connections ----------------------------------------------------------------------------------
 
-    def _admit(self, known: Known) -> None:
+    def _admit(self, known: AuthenticatedConnection) -> None:
         if known.peer.role is not Role.PEER:
             self._client_sessions.admit(known)
             return
-        link = IncomingConnection(known, FRAME_MAX, self._take, self._end)
+        link = IncomingConnection(known, FRAME_MAX, self._handle_peer_message, self._end)
         self._incoming[link] = None
         link.start(self.loop)
 
@@ -267,7 +268,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         self._incoming.pop(link, None)
         link.connection.abort()
 
-    def _meet(self, message: object) -> str:
+    def _check_introduction(self, message: object) -> str:
         """Checks an introduction, and returns the number of the peer.
 
         Raises:
@@ -288,15 +289,15 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
             )
         return message.name
 
-    def _take(self, link: IncomingConnection, payload: memoryview) -> None:
+    def _handle_peer_message(self, link: IncomingConnection, payload: memoryview) -> None:
         message = decode_payload(_DECODER, payload)
-        link.name = link.name or self._meet(message)
+        link.name = link.name or self._check_introduction(message)
         match message:
             case Ordered():
                 self.runner.receive(message.message)
             # Only drivers may offer files, because a Byzantine coordinator could fill the others' disks.
             case AskPiece() | BlobPiece():
-                self._files.soon(lambda: self._copies.take(link.name, message))
+                self._files.soon(lambda: self._copies.handle_message(link.name, message))
 
     # ---- on the loop: see mrcore.net.event_loop.LoopClient ---------------------------------------
 
@@ -306,7 +307,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         """Detects disconnected clients and clock skew."""
         if now_ns >= self._next_tick_ns:
             self._next_tick_ns = now_ns + int(TICK_S * 1e9)
-            self._client_sessions.look(self.machine.callers)
+            self._client_sessions.expire_clients(self.machine.callers)
             self._check_clock()
 
     def _check_clock(self) -> None:

@@ -10,7 +10,7 @@ import os
 
 import msgspec
 
-from mrcore.distributed.coordinator.state_folder import PBFT, own_folder
+from mrcore.distributed.coordinator.state_folder import PBFT, ensure_state_subdirectory
 from mrcore.errors import CorruptionError, UsageError, shown
 from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
 from mrcore.storage.journals.disk import RealDisk
@@ -119,7 +119,7 @@ def open_disk(state: bytes, fingerprint: str, number: int) -> PbftDisk:
     if stored_identity is not None and not os.path.exists(os.path.join(log_directory, NAME.encode())):
         raise UsageError(f"the log is missing: {shown(log_directory)}: {reset_advice}")
     try:
-        disk = PbftDisk(RealDisk(own_folder(state, PBFT)), int.from_bytes(os.urandom(8)))
+        disk = PbftDisk(RealDisk(ensure_state_subdirectory(state, PBFT)), int.from_bytes(os.urandom(8)))
     except CorruptionError as error:
         if not str(error).startswith(CORRUPT):
             raise

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from mrcore.distributed.pbft.pbft_disk import PbftDisk
     from mrcore.net.event_loop import EventLoop
 
-TURN_NS = 300_000_000
+TICK_STAGGER_NS = 300_000_000
 """Each coordinator after the primary waits this much longer than the previous one before it submits a tick."""
 
 
@@ -99,12 +99,12 @@ class PbftRunner:
         )
         self._name = name_of_coordinator(me.number)
         # The number of this coordinator's own latest request.
-        self._asked = 0
+        self._last_request = 0
         self._ran_ns = now_ns
         # Lost clients to report: the connection number, and whether it broke.
-        self._gone: dict[str, tuple[int, bool]] = {}
+        self._lost_clients: dict[str, tuple[int, bool]] = {}
         self._todo: collections.deque[Action] = collections.deque()
-        self._is_at_work = False
+        self._is_executing = False
         self._has_failed = False
         self.times = ProcessTimes()
         loop.on_round = self.times.on_round
@@ -115,15 +115,16 @@ class PbftRunner:
 
     def receive(self, message: Message) -> None:
         """Handles a message from another replica."""
-        self._do(self.replica.receive(message, time.monotonic_ns()))
+        self._execute_actions(self.replica.receive(message, time.monotonic_ns()))
 
     def request(self, request: Request) -> None:
         """Submits a client's request for ordering."""
-        self._do(self.replica.request(request, time.monotonic_ns()))
+        self._execute_actions(self.replica.request(request, time.monotonic_ns()))
 
-    def notice(self, client: str, connection: int, *, is_broken: bool) -> None:
+    def report_lost_client(self, client: str, connection: int, *, is_broken: bool) -> None:
         """Queues a report to all coordinators that this one has lost its connection to a client."""
-        self._gone[client] = connection, is_broken  # keyed by client, since reports repeat while consensus is stalled
+        # Keyed by client, since reports repeat while consensus is stalled.
+        self._lost_clients[client] = connection, is_broken
 
     def close(self) -> None:
         """Stops the replica after finishing its pending writes."""
@@ -134,19 +135,19 @@ class PbftRunner:
 
     # ---- the replica's actions -------------------------------------------------------------------------
 
-    def _do(self, actions: Sequence[Action]) -> None:
+    def _execute_actions(self, actions: Sequence[Action]) -> None:
         """Executes actions in order, including any that they produce. A reentrant call only queues its actions."""
         self._todo += actions
-        if self._is_at_work:
+        if self._is_executing:
             return
-        self._is_at_work = True
+        self._is_executing = True
         try:
             while self._todo and not self._has_failed:
-                self._todo += self._carry_out(self._todo.popleft())
+                self._todo += self._execute_action(self._todo.popleft())
         finally:
-            self._is_at_work = False
+            self._is_executing = False
 
-    def _carry_out(self, action: Action) -> Sequence[Action]:
+    def _execute_action(self, action: Action) -> Sequence[Action]:
         """Executes one action, and returns the replica's follow-up actions."""
         match action:
             case Write():
@@ -170,7 +171,7 @@ class PbftRunner:
             self._fail(error)
             return
         self.times.on_sync(self._writes.took_ns)
-        self._do(self.replica.written(last.number, time.monotonic_ns()))
+        self._execute_actions(self.replica.written(last.number, time.monotonic_ns()))
 
     def _fail(self, error: Exception) -> None:
         self._has_failed = True
@@ -181,15 +182,15 @@ class PbftRunner:
     def _due_ns(self) -> int:
         """Returns when to submit the next tick or report of lost clients, or 0 if none is needed."""
         requests = self.replica.execution.requests
-        if requests.last(self._name) < self._asked:
+        if requests.last(self._name) < self._last_request:
             return 0  # the previous request is still pending, and the replica handles its retries
-        if self._gone:
+        if self._lost_clients:
             return 1
         if not (pause_ns := self._machine.pause_ns):
             return 0
         size = self.replica.config.size
         primary = self.replica.views.primary
-        return self._ran_ns + pause_ns + (self._me.number - primary) % size * TURN_NS
+        return self._ran_ns + pause_ns + (self._me.number - primary) % size * TICK_STAGGER_NS
 
     @property
     def timeout_s(self) -> float | None:
@@ -205,15 +206,15 @@ class PbftRunner:
             return
         if now_ns >= self.replica.due_ns:
             self.replica.offset_ns = time.time_ns() - now_ns
-            self._do(self.replica.pass_time(now_ns))
+            self._execute_actions(self.replica.pass_time(now_ns))
         if 0 < self._due_ns() <= now_ns:
-            lost_clients = [(client, *details) for client, details in self._gone.items()][:NOTICED_MAX]
+            lost_clients = [(client, *details) for client, details in self._lost_clients.items()][:NOTICED_MAX]
             for client, *_ in lost_clients:
-                del self._gone[client]
+                del self._lost_clients[client]
             last = self.replica.execution.requests.last(self._name)  # the clock may have been set back
-            self._asked = max(self._asked, last, time.time_ns() - 1) + 1
+            self._last_request = max(self._last_request, last, time.time_ns() - 1) + 1
             data = encode_ordered(Noticed(tuple(lost_clients)))
-            self.request(make_request(self._name, self._asked, data, self._me.sign))
+            self.request(make_request(self._name, self._last_request, data, self._me.sign))
 
     def leave(self, error: BaseException | None) -> None:
         """Stops the writer thread when the event loop ends."""

@@ -30,7 +30,7 @@ class QuorumConnection:
         self.end: End | None = None
         self.is_closing = False
         self._watch = watch
-        self._stir = stir
+        self._wake_link = stir
         self._arrived = bytearray()
         self._unsent = bytearray()
 
@@ -50,7 +50,7 @@ class QuorumConnection:
         if self.end is not None or self.is_closing:
             raise BrokenPipeError
         self._unsent += data
-        self._stir()
+        self._wake_link()
 
     def receive(self, size_max: int = RECEIVE_BYTES) -> bytes | None:
         """Returns the received bytes, empty bytes at EOF, or None if nothing is available yet."""
@@ -62,28 +62,28 @@ class QuorumConnection:
             os.eventfd_read(self.fd)
         return None
 
-    def go_on(self) -> None:
+    def on_writable(self) -> None:
         """Does nothing, because queued bytes stay here until the link takes them."""
 
     def close(self) -> None:
         """Closes the connection once the queued bytes have been sent."""
         self.is_closing = True
-        self._let_go()
-        self._stir()
+        self._close_eventfd()
+        self._wake_link()
 
     def abort(self) -> None:
         """Discards the queued bytes and abandons the connection. The cluster closes it when the next one opens."""
         self._unsent.clear()
         self.end = self.end or End.OURS
-        self._let_go()
-        self._stir()
+        self._close_eventfd()
+        self._wake_link()
 
     def move(self, watch: Callable[..., None]) -> None:
         """Moves the connection to another event loop."""
         self._watch(self.fd, 0)
         self._watch = watch
 
-    def _let_go(self) -> None:
+    def _close_eventfd(self) -> None:
         if self.fd >= 0:
             self._watch(self.fd, 0)
             os.close(self.fd)

@@ -30,11 +30,11 @@ NEVER = float("inf")
 class ReplicaConnections(Protocol):
     """Connections to all coordinators, by their numbers from 0."""
 
-    def say_to(self, number: int, message: FromClient) -> bool:
+    def send_to_replica(self, number: int, message: FromClient) -> bool:
         """Sends a message to one coordinator, and returns whether it could be sent."""
         ...
 
-    def say_to_all(self, message: FromClient) -> None: ...
+    def broadcast(self, message: FromClient) -> None: ...
 
 
 class _Offer(NamedTuple):
@@ -55,7 +55,7 @@ class QuorumFiles:
 
     Attributes:
         due: the monotonic time at which to call :meth:`work`.
-        late: called with a step and a reason while too few coordinators have the step's files.
+        on_upload_delayed: called with a step and a reason while too few coordinators have the step's files.
     """
 
     def __init__(
@@ -68,35 +68,35 @@ class QuorumFiles:
         self._connections = connections
         self._size = size
         self._quorum = quorum
-        self._beside = on_file_message
+        self._on_file_message = on_file_message
         self._offers: dict[str, _Offer] = {}
-        self.late: Callable[[str, str], None] = lambda step, reason: None
+        self.on_upload_delayed: Callable[[str, str], None] = lambda step, reason: None
         self._offer_again = NEVER
-        self._piece_by = NEVER
+        self._piece_deadline = NEVER
         self._source = 0
         self._asked: dict[tuple[str, int], None] = {}  # pieces requested from the current source
         self._askers: dict[tuple[str, int], dict[int, None]] = {}  # the coordinators that have requested each piece
 
     @property
     def due(self) -> float:
-        return min(self._offer_again, self._piece_by)
+        return min(self._offer_again, self._piece_deadline)
 
-    def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
         """Offers a step's files to all coordinators, and calls back once a quorum has them."""
         if not blobs:
             return told()
         message = OfferBlobs(step, tuple([OfferedBlob(blob.name, blob.size) for blob in blobs]))
         self._offers[step] = _Offer(message, {}, told)
         self._offer_again = time.monotonic() + OFFER_S
-        return self._connections.say_to_all(message)
+        return self._connections.broadcast(message)
 
     def ask(self, message: AskPiece) -> None:
         """Asks a coordinator for a piece of a file."""
-        is_sent = self._connections.say_to(self._source, message)
+        is_sent = self._connections.send_to_replica(self._source, message)
         self._asked[message.blob, message.offset] = None
-        self._piece_by = time.monotonic() + (PIECE_S if is_sent else TURN_S)
+        self._piece_deadline = time.monotonic() + (PIECE_S if is_sent else TURN_S)
 
-    def turn(self) -> None:
+    def switch_source(self) -> None:
         """Directs further piece requests to the next coordinator."""
         self._source = (self._source + 1) % self._size
         self._asked.clear()
@@ -104,14 +104,14 @@ class QuorumFiles:
     def answer(self, piece: BlobPiece) -> None:
         """Sends a file piece to the coordinators that requested it."""
         for number in self._askers.pop((piece.blob, piece.offset), ()):
-            self._connections.say_to(number, piece)
+            self._connections.send_to_replica(number, piece)
 
-    def met(self, number: int) -> None:
+    def on_replica_connected(self, number: int) -> None:
         """Resends the pending offers to a coordinator that has just connected."""
         for offer in self._offers.values():
-            self._connections.say_to(number, offer.message)
+            self._connections.send_to_replica(number, offer.message)
 
-    def hear(self, number: int, message: HaveBlobs | AskPiece | BlobPiece) -> None:
+    def handle_message(self, number: int, message: HaveBlobs | AskPiece | BlobPiece) -> None:
         """Handles a coordinator's acknowledgement, piece request or piece."""
         match message:
             case HaveBlobs(step=step) if step in self._offers:
@@ -121,29 +121,31 @@ class QuorumFiles:
                     self._offers.pop(step).told()
             case AskPiece() if sum(number in requesters for requesters in self._askers.values()) < ASKS_MAX:
                 self._askers.setdefault((message.blob, message.offset), {})[number] = None
-                self._beside(message)
+                self._on_file_message(message)
             case BlobPiece(blob=blob, offset=offset) if number == self._source and (blob, offset) in self._asked:
                 # Only requested pieces extend the deadline. Otherwise a Byzantine source could stall this process
                 # forever.
                 del self._asked[blob, offset]
-                self._piece_by = time.monotonic() + PIECE_S if self._asked else NEVER
-                self._beside(message)
+                self._piece_deadline = time.monotonic() + PIECE_S if self._asked else NEVER
+                self._on_file_message(message)
 
     def work(self, now: float) -> None:
         """Switches to another source if a piece is overdue, and periodically repeats the pending offers."""
-        if now >= self._piece_by:
-            self._piece_by = NEVER
-            self.turn()
-            self._beside(None)
+        if now >= self._piece_deadline:
+            self._piece_deadline = NEVER
+            self.switch_source()
+            self._on_file_message(None)
         if now >= self._offer_again:
             self._offer_again = now + OFFER_S if self._offers else NEVER
             for step, offer in self._offers.items():
-                self._connections.say_to_all(offer.message)
+                self._connections.broadcast(offer.message)
                 progress = f"{len(offer.have)} of {self._size} coordinators have the files of the job"
-                self.late(step, f"{progress}, but {self._quorum} are required: check their logs if this persists")
+                self.on_upload_delayed(
+                    step, f"{progress}, but {self._quorum} are required: check their logs if this persists"
+                )
 
 
-class _Wanted(NamedTuple):
+class _PendingProof(NamedTuple):
     """A request for signatures: the statement to sign, the signatures so far, the callback and the deadline."""
 
     said: bytes
@@ -170,7 +172,7 @@ class QuorumProofs:
         self._connections = connections
         self._quorum = quorum
         self._verify = verify
-        self._wanted: dict[str, _Wanted] = {}
+        self._pending: dict[str, _PendingProof] = {}
         self.due = NEVER
 
     def ask(self, step: str, said: bytes, told: Callable[[dict[int, bytes]], None]) -> None:
@@ -178,25 +180,25 @@ class QuorumProofs:
 
         The callback receives a quorum of valid signatures, or none on timeout.
         """
-        self._wanted[step] = _Wanted(said, {}, told, time.monotonic() + PROOF_S)
-        self._connections.say_to_all(AskProof(step))
+        self._pending[step] = _PendingProof(said, {}, told, time.monotonic() + PROOF_S)
+        self._connections.broadcast(AskProof(step))
         self.due = time.monotonic() + PROOF_AGAIN_S
 
-    def hear(self, number: int, message: StepProof) -> None:
+    def handle_signature(self, number: int, message: StepProof) -> None:
         """Verifies a coordinator's signature, and completes the request once there is a quorum."""
-        pending = self._wanted.get(message.step)
+        pending = self._pending.get(message.step)
         if pending is not None and self._verify(number, pending.said, message.signature):
             pending.signatures[number] = message.signature
             if len(pending.signatures) >= self._quorum:
-                self._wanted.pop(message.step).told(pending.signatures)
+                self._pending.pop(message.step).told(pending.signatures)
 
     def work(self, now: float) -> None:
         """Repeats the pending requests, and fails those that have timed out."""
         if now < self.due:
             return
-        self.due = now + PROOF_AGAIN_S if self._wanted else NEVER
-        for step, pending in list(self._wanted.items()):
+        self.due = now + PROOF_AGAIN_S if self._pending else NEVER
+        for step, pending in list(self._pending.items()):
             if now >= pending.until:
-                self._wanted.pop(step).told({})
+                self._pending.pop(step).told({})
             else:
-                self._connections.say_to_all(AskProof(step))
+                self._connections.broadcast(AskProof(step))

@@ -16,20 +16,20 @@ import msgspec
 from mrcore.cluster.pbft.client import PbftClient
 from mrcore.cluster.pbft.config import PbftConfig
 from mrcore.cluster.pbft.messages import decode, encode
-from mrcore.distributed.pbft.clients import listening, name_of_client, speaking
+from mrcore.distributed.pbft.clients import subscription_statement, name_of_client, identity_statement
 from mrcore.distributed.pbft.membership import certificate, decode_membership
 from mrcore.distributed.pbft.quorum_connection import QuorumConnection
 from mrcore.distributed.pbft.quorum_files import NEVER, QuorumFiles, QuorumProofs
 from mrcore.distributed.pbft.status_query import StatusQuery
 from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError, UsageError
 from mrcore.net.addresses import parse_addresses
-from mrcore.net.greeting import Known
+from mrcore.net.greeting import AuthenticatedConnection
 from mrcore.net.reconnecting import ReplicaConnection
 from mrcore.net.signatures import SignatureVerifier, SigningKey
 from mrcore.net.tcp import End
 from mrcore.net.tokens import GROUP, SIGN
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
-from mrcore.wire.greetings import SPOKEN, Role
+from mrcore.wire.greetings import SUPPORTED_VERSIONS, Role
 from mrcore.wire.handshake import Peer
 from mrcore.wire.ordered_messages import (
     REFUSED,
@@ -63,10 +63,10 @@ if TYPE_CHECKING:
     from mrcore.wire.ordered_messages import FromClient
 
 PRIMARY_S = 0.3
-AGAIN_S = 1.0
+REBROADCAST_S = 1.0
 """How long the primary has before a request is broadcast, and the interval between further broadcasts."""
 PAUSE_S = 0.2
-MEET_S = 2.0
+QUORUM_WAIT_S = 2.0
 CLOSE_S = 3.0
 AHEAD_MAX = 10_000
 """The number of pieces by which one coordinator's output may be ahead of the agreed output."""
@@ -106,14 +106,14 @@ class QuorumLink:
         self,
         loop: EventLoop,
         party: Party,
-        connected: Callable[[Known], None],
+        connected: Callable[[AuthenticatedConnection], None],
         failed: Callable[[MrcoreError], None],
         on_file_message: Callable[[AskPiece | BlobPiece | None], None],
     ) -> None:
         self._loop = loop
         self._party = party
-        self._tell_connected = connected
-        self._tell_failed = failed
+        self._report_connected = connected
+        self._report_failed = failed
         self._key = SigningKey()
         self._verifier = SignatureVerifier()
         members = party.members
@@ -121,16 +121,16 @@ class QuorumLink:
         self._config = PbftConfig(size=len(members.coordinators))
         self._client = PbftClient(self._name, self._config, self._key.sign, self._verify, time.time_ns())
         self._next = time.monotonic()
-        self._wanted_since = time.monotonic()
+        self._connecting_since = time.monotonic()
         self._connection: QuorumConnection | None = None
         self._number = 0
-        self._have = 0
+        self._delivered = 0
         self._is_introduced = False
         # By piece number and content hash, the coordinators that sent it. Only hashes are stored, because a Byzantine
         # coordinator could exhaust memory. The bytes are taken from the message that completes the agreement.
-        self._heard: dict[int, dict[tuple[bytes, bool], dict[int, None]]] = {}
-        self._sure: dict[int, Said] = {}
-        self._say_again = NEVER
+        self._votes: dict[int, dict[tuple[bytes, bool], dict[int, None]]] = {}
+        self._agreed_pieces: dict[int, Said] = {}
+        self._rebroadcast_at = NEVER
         self._close_by = NEVER
         self._next_listen = NEVER
         self._is_closing = False
@@ -141,7 +141,7 @@ class QuorumLink:
         identity = party.role, party.identity
         addresses = [parse_addresses(address, 0)[0] for address in members.addresses]
         self._replicas = [ReplicaConnection(loop, address, identity, party.tokens, self) for address in addresses]
-        self._met: dict[int, PeerConnection] = {}  # connections on which coordinators have proved their identity
+        self._identified: dict[int, PeerConnection] = {}  # connections on which coordinators have proved their identity
         loop.soon(lambda: loop.add(self))
 
     def _verify(self, signer: int | str, data: bytes, signature: bytes) -> bool:
@@ -150,12 +150,12 @@ class QuorumLink:
 
     # ---- for the client: see mrcore.net.redialler.Dialling -----------------------------------
 
-    def again(self, least_s: float = 0.0) -> None:
+    def schedule_retry(self, least_s: float = 0.0) -> None:
         """Schedules a new ordered connection, after the last one has ended or failed to open."""
-        self._wanted_since = time.monotonic()
-        self._next = self._wanted_since + max(least_s, PAUSE_S)
+        self._connecting_since = time.monotonic()
+        self._next = self._connecting_since + max(least_s, PAUSE_S)
 
-    def turn_to(self, where: str) -> None:
+    def redirect_to(self, where: str) -> None:
         """Ignores a redirect, because this link is connected to all coordinators."""
 
     def tick(self, now_ns: int) -> None:
@@ -165,7 +165,7 @@ class QuorumLink:
         """Stops opening connections, and shuts down once the current one has ended or a timeout expires."""
         self._is_closing = True
         self._close_by = time.monotonic() + CLOSE_S
-        self._go_on()
+        self._send_next_request()
 
     # ---- connections to coordinators: see mrcore.net.reconnecting.ReplicaHandler -----------------------
 
@@ -181,28 +181,28 @@ class QuorumLink:
         """Dispatches a message from one coordinator. The first message must prove its identity."""
         number = self._replicas.index(link)
         message = TO_CLIENT.decode(payload)
-        if not self._knows(number):
-            self._meet(number, message)
+        if not self._is_identified(number):
+            self._check_identity(number, message)
             return
         match message:
             case Said():
-                self._hear(number, message)
+                self._receive_output(number, message)
             case Answered():
                 if (result := self._client.receive(decode(message.reply))) is not None:
                     self._finish(result)
             case ReplicaStatus():
-                self.status_query.hear(number, message)
+                self.status_query.handle_reply(number, message)
             case StepProof():
-                self.proofs.hear(number, message)
+                self.proofs.handle_signature(number, message)
             case HaveBlobs() | AskPiece() | BlobPiece():
-                self.files.hear(number, message)
+                self.files.handle_message(number, message)
 
-    def _knows(self, number: int) -> bool:
+    def _is_identified(self, number: int) -> bool:
         """Returns whether a coordinator is connected and has proved its identity."""
         connection = self._replicas[number].connection
-        return connection is not None and self._met.get(number) is connection
+        return connection is not None and self._identified.get(number) is connection
 
-    def _meet(self, number: int, message: object) -> None:
+    def _check_identity(self, number: int, message: object) -> None:
         """Verifies the identity proof that opens a coordinator's connection, and subscribes to its output.
 
         Raises:
@@ -210,55 +210,57 @@ class QuorumLink:
         """
         connection = self._replicas[number].connection
         binding = None if connection is None else connection.binding
-        is_authentic = isinstance(message, Identify) and self._verify(number, speaking(binding or b""), message.proof)
+        is_authentic = isinstance(message, Identify) and self._verify(
+            number, identity_statement(binding or b""), message.proof
+        )
         if connection is None or not is_authentic:
             raise ProtocolError("a different peer answers at this coordinator's address")
-        self._met[number] = connection
-        self._listen(number)
-        self.files.met(number)
+        self._identified[number] = connection
+        self._subscribe(number)
+        self.files.on_replica_connected(number)
 
-    def say_to(self, number: int, message: FromClient) -> bool:
+    def send_to_replica(self, number: int, message: FromClient) -> bool:
         """Sends a message to one coordinator if it has identified itself, and returns whether it was sent."""
-        return self._knows(number) and self._replicas[number].send(msgspec.msgpack.encode(message))
+        return self._is_identified(number) and self._replicas[number].send(msgspec.msgpack.encode(message))
 
-    def say_to_all(self, message: FromClient) -> None:
+    def broadcast(self, message: FromClient) -> None:
         """Sends all coordinators a message."""
         for number in range(len(self._replicas)):
-            self.say_to(number, message)
+            self.send_to_replica(number, message)
 
-    def _listen(self, number: int) -> None:
+    def _subscribe(self, number: int) -> None:
         """Subscribes to a coordinator's output for the current connection, acknowledging the delivered pieces."""
         connection = self._replicas[number].connection
         if connection is not None and connection.binding is not None:
-            proof = self._key.sign(listening(connection.binding))
-            self.say_to(number, Listen(self._name, self._number, self._have, proof))
+            proof = self._key.sign(subscription_statement(connection.binding))
+            self.send_to_replica(number, Listen(self._name, self._number, self._delivered, proof))
 
-    def _listen_to_all(self) -> None:
+    def _subscribe_to_all(self) -> None:
         """Sends all coordinators the current connection number and acknowledges its output, so they can drop it."""
         self._next_listen = time.monotonic() + LISTEN_S
         for number in range(len(self._replicas)):
-            self._listen(number)
+            self._subscribe(number)
 
     # ---- incoming output --------------------------------------------------------------------------------
 
-    def _hear(self, coordinator: int, piece: Said) -> None:
+    def _receive_output(self, coordinator: int, piece: Said) -> None:
         """Counts a coordinator's vote for a piece of output, and delivers pieces in order once f + 1 agree."""
-        if piece.connection != self._number or not self._have < piece.number <= self._have + AHEAD_MAX:
+        if piece.connection != self._number or not self._delivered < piece.number <= self._delivered + AHEAD_MAX:
             return
-        votes = self._heard.setdefault(piece.number, {})
+        votes = self._votes.setdefault(piece.number, {})
         if any(coordinator in voters for voters in votes.values()):
             return  # only a coordinator's first vote counts
         content = hashlib.sha256(piece.data).digest(), piece.is_over
         votes.setdefault(content, {})[coordinator] = None
         if self._agreed(votes) == content:
-            self._sure.setdefault(piece.number, piece)
-        while (next_piece := self._sure.pop(self._have + 1, None)) is not None:
-            self._have += 1
-            del self._heard[self._have]
+            self._agreed_pieces.setdefault(piece.number, piece)
+        while (next_piece := self._agreed_pieces.pop(self._delivered + 1, None)) is not None:
+            self._delivered += 1
+            del self._votes[self._delivered]
             if self._connection is not None:
                 self._connection.arrive(next_piece.data, End.ORDERLY if next_piece.is_over else None)
-            if self._have % ACKNOWLEDGE == 0:
-                self._listen_to_all()
+            if self._delivered % ACKNOWLEDGE == 0:
+                self._subscribe_to_all()
 
     def _agreed(self, votes: dict[tuple[bytes, bool], dict[int, None]]) -> tuple[bytes, bool] | None:
         """Returns the content that more than f coordinators have voted for, or None."""
@@ -268,33 +270,37 @@ class QuorumLink:
 
     def _open(self) -> None:
         """Opens an ordered connection if a quorum is reachable. Otherwise reports an error after a short wait."""
-        up = sum(map(self._knows, range(len(self._replicas))))
+        up = sum(map(self._is_identified, range(len(self._replicas))))
         now = time.monotonic()
         if up >= self._config.quorum:
             self._number = max(self._number + 1, time.time_ns() // 1000)
-            self._have = 0
-            self._heard = {}
-            self._sure = {}
+            self._delivered = 0
+            self._votes = {}
+            self._agreed_pieces = {}
             self._is_introduced = False
             self._next = NEVER
-            self._connection = QuorumConnection(self._loop.watch, self._go_on)
+            self._connection = QuorumConnection(self._loop.watch, self._send_next_request)
             self._next_listen = time.monotonic() + LISTEN_S
-            self._listen_to_all()
-            peer = Peer(Role.COORDINATOR, f"{up} coordinators", SPOKEN.newest, is_newer=False)
-            self._tell_connected(Known(self._connection, peer, b""))
-        elif now - self._wanted_since >= MEET_S:
+            self._subscribe_to_all()
+            peer = Peer(Role.COORDINATOR, f"{up} coordinators", SUPPORTED_VERSIONS.newest, is_newer=False)
+            self._report_connected(AuthenticatedConnection(self._connection, peer, b""))
+        elif now - self._connecting_since >= QUORUM_WAIT_S:
             self._next = NEVER
             size = len(self._replicas)
             down = ", ".join(
-                [address for number, address in enumerate(self._party.members.addresses) if not self._knows(number)]
+                [
+                    address
+                    for number, address in enumerate(self._party.members.addresses)
+                    if not self._is_identified(number)
+                ]
             )
             no_quorum_error = MrcoreError(
                 f"{up} of {size} coordinators answer, but {self._config.quorum} are needed: start {down}"
             )
             refusals = list(self._refusals.values())  # a minority may be Byzantine, or merely stalled
-            self._tell_failed(refusals[0] if len(refusals) >= self._config.quorum else no_quorum_error)
+            self._report_failed(refusals[0] if len(refusals) >= self._config.quorum else no_quorum_error)
 
-    def _go_on(self) -> None:
+    def _send_next_request(self) -> None:
         """Submits the connection's next queued bytes as a request, unless a request is already in flight."""
         connection = self._connection
         if connection is not None and connection.end is not None:  # its user will see the end on the next read
@@ -322,27 +328,27 @@ class QuorumLink:
             self._connection = None
         request = self._client.ask(encode_ordered(message))
         primary = self._client.view % self._config.size
-        self._say_again = time.monotonic() + PRIMARY_S
-        if not self.say_to(primary, _order(request)):
-            self._repeat()
+        self._rebroadcast_at = time.monotonic() + PRIMARY_S
+        if not self.send_to_replica(primary, _order(request)):
+            self._broadcast_request()
 
-    def _repeat(self) -> None:
+    def _broadcast_request(self) -> None:
         """Broadcasts the pending request, because the primary has not ordered it in time."""
-        self._say_again = time.monotonic() + AGAIN_S
+        self._rebroadcast_at = time.monotonic() + REBROADCAST_S
         if self._client.request is not None:
-            self.say_to_all(_order(self._client.request))
+            self.broadcast(_order(self._client.request))
 
     def _finish(self, result: bytes) -> None:
         """Handles a request's agreed result, resetting the connection if it was rejected, and sends the next one."""
-        self._say_again = NEVER
+        self._rebroadcast_at = NEVER
         if result in (UNKNOWN, REFUSED) and self._connection is not None:
             self._connection.arrive(b"", End.RESET)
             if result == REFUSED:
                 reason = (
                     "the coordinators do not know the signer of this token file, or the clock here is wrong by hours"
                 )
-                self._tell_failed(AuthenticationError(reason))
-        self._go_on()
+                self._report_failed(AuthenticationError(reason))
+        self._send_next_request()
 
     # ---- on the loop: see mrcore.net.event_loop.LoopClient ---------------------------------------
 
@@ -350,7 +356,7 @@ class QuorumLink:
     def timeout_s(self) -> float | None:
         """The number of seconds until the next timer, or None if there is none."""
         due = [
-            self._say_again,
+            self._rebroadcast_at,
             self._close_by,
             self._next_listen,
             self.files.due,
@@ -368,10 +374,10 @@ class QuorumLink:
         if now >= self._close_by:
             self._leave()
             return
-        if now >= self._say_again:
-            self._repeat()
+        if now >= self._rebroadcast_at:
+            self._broadcast_request()
         if now >= self._next_listen:
-            self._listen_to_all()
+            self._subscribe_to_all()
         self.files.work(now)
         self.proofs.work(now)
         self.status_query.work(now)
@@ -380,7 +386,7 @@ class QuorumLink:
 
     def _leave(self) -> None:
         self._close_by = NEVER
-        self._say_again = NEVER
+        self._rebroadcast_at = NEVER
         self._loop.remove(self)
         for replica in self._replicas:
             replica.close()

@@ -121,8 +121,10 @@ def write_receipt(folder: bytes, steps: Iterable[SignedStep]) -> bool:
             step=step.name,
             outputs=step.outputs,
             parts=task_by_part,
-            members=_text(step.members),
-            signatures={str(number + 1): _text(signature) for number, signature in sorted(step.signatures.items())},
+            members=_encode_base64(step.members),
+            signatures={
+                str(number + 1): _encode_base64(signature) for number, signature in sorted(step.signatures.items())
+            },
         )
         text = json.dumps(msgspec.to_builtins(receipt), indent=1) + "\n"
         replace_file(os.path.join(folder, OUTPUT_RECEIPT), text.encode())
@@ -157,14 +159,16 @@ def check_receipt(path: bytes, folder: bytes) -> Checked:
         CorruptionError: signatures are missing, or the output does not match. The error names the part.
     """
     receipt = _read(path)
-    members = decode_membership(_bytes(receipt.members), shown(path))
-    signed = _count(receipt, members)
+    members = decode_membership(_decode_base64(receipt.members), shown(path))
+    signed = _count_valid_signatures(receipt, members)
     needed = 2 * members.faulty + 1
     if signed < needed:
         raise CorruptionError(
             f"{signed} coordinators have signed this receipt, but {needed} are required: {shown(path)}"
         )
-    problems = [*_differing(receipt, folder), *_unsigned(receipt, folder)] or [*_misdescribed(receipt, folder)]
+    problems = [*_part_problems(receipt, folder), *_unsigned_file_problems(receipt, folder)] or [
+        *_manifest_problems(receipt, folder)
+    ]
     if problems:
         more = f", and {len(problems) - 1} more" if len(problems) > 1 else ""
         raise CorruptionError(
@@ -188,17 +192,17 @@ def _read(path: bytes) -> _Receipt:
     return receipt
 
 
-def _count(receipt: _Receipt, members: Membership) -> int:
+def _count_valid_signatures(receipt: _Receipt, members: Membership) -> int:
     """Returns how many coordinators have signed a receipt. Each counts once."""
     signed_bytes = statement(receipt.step, receipt.outputs)
     verifier = SignatureVerifier()
     count = 0
     for number, key in enumerate(members.coordinators, 1):
-        count += verifier.holds(key, signed_bytes, _bytes(receipt.signatures.get(str(number), "")))
+        count += verifier.holds(key, signed_bytes, _decode_base64(receipt.signatures.get(str(number), "")))
     return count
 
 
-def _differing(receipt: _Receipt, folder: bytes) -> Iterable[str]:
+def _part_problems(receipt: _Receipt, folder: bytes) -> Iterable[str]:
     """Yields a message for each part that does not match the receipt, and each signed output without a part."""
     previous_task = -1
     names = _names(receipt)
@@ -232,7 +236,7 @@ def _names(receipt: _Receipt) -> list[str]:
     return sorted(receipt.parts, key=lambda name: (len(name.partition(".")[0]), name))
 
 
-def _misdescribed(receipt: _Receipt, folder: bytes) -> Iterable[str]:
+def _manifest_problems(receipt: _Receipt, folder: bytes) -> Iterable[str]:
     """Yields a message for each error in the manifest, which readers rely on although it is not signed."""
     path = os.path.join(folder, OUTPUT_MANIFEST)
     manifest = OUTPUT_MANIFEST.decode()
@@ -260,7 +264,7 @@ def _lines_of_text(path: bytes, lines: int) -> int:
         return measure_file(copy)[2]
 
 
-def _unsigned(receipt: _Receipt, folder: bytes) -> Iterable[str]:
+def _unsigned_file_problems(receipt: _Receipt, folder: bytes) -> Iterable[str]:
     """Yields a message for each file that a job would read from the directory, but that the receipt lacks."""
     for file in find_inputs([folder], raw=True):
         name = os.path.relpath(file.path, folder)
@@ -268,11 +272,11 @@ def _unsigned(receipt: _Receipt, folder: bytes) -> Iterable[str]:
             yield f"{shown(name)} is not in the receipt"
 
 
-def _text(data: bytes) -> str:
+def _encode_base64(data: bytes) -> str:
     return base64.b64encode(data).decode()
 
 
-def _bytes(text: str) -> bytes:
+def _decode_base64(text: str) -> bytes:
     """Decodes base64 text, or returns empty bytes if it is invalid."""
     try:
         return base64.b64decode(text)

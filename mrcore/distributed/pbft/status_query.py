@@ -19,7 +19,7 @@ ANSWER_S = 0.5
 NEVER = float("inf")
 
 
-class _Asked(NamedTuple):
+class _PendingStatus(NamedTuple):
     """The replies received so far, by replica number, and the callback that waits for them."""
 
     found: dict[int, ReplicaStatus]
@@ -40,20 +40,20 @@ class StatusQuery:
     def __init__(self, connections: ReplicaConnections, addresses: Sequence[str]) -> None:
         self._connections = connections
         self._addresses = addresses
-        self._asked: _Asked | None = None
+        self._pending: _PendingStatus | None = None
         self.due = NEVER
 
     def ask(self, told: Callable[[SeenLog], None]) -> None:
         """Queries all replicas, and passes their combined status to the callback."""
-        self._asked = _Asked({}, told)
+        self._pending = _PendingStatus({}, told)
         self.due = time.monotonic() + ANSWER_S
-        self._connections.say_to_all(AskReplicaStatus())
+        self._connections.broadcast(AskReplicaStatus())
 
-    def hear(self, number: int, message: ReplicaStatus) -> None:
+    def handle_reply(self, number: int, message: ReplicaStatus) -> None:
         """Records a replica's reply, and completes the query once all have replied."""
-        if self._asked is not None:
-            self._asked.found[number] = message
-            if len(self._asked.found) == len(self._addresses):
+        if self._pending is not None:
+            self._pending.found[number] = message
+            if len(self._pending.found) == len(self._addresses):
                 self._finish()
 
     def work(self, now: float) -> None:
@@ -63,12 +63,12 @@ class StatusQuery:
 
     def _finish(self) -> None:
         """Reports the group's view and position, and how far each replica lags behind."""
-        query = self._asked
-        self._asked = None
+        query = self._pending
+        self._pending = None
         self.due = NEVER
         assert query is not None
-        view = _likely([status.view for status in query.found.values()])
-        last_executed = _likely([status.executed for status in query.found.values()])
+        view = _median([status.view for status in query.found.values()])
+        last_executed = _median([status.executed for status in query.found.values()])
         coordinators = [
             SeenCoordinator(
                 address,
@@ -80,6 +80,6 @@ class StatusQuery:
         query.told(SeenLog(view, last_executed, tuple(coordinators), has_views=True))
 
 
-def _likely(numbers: list[int]) -> int:
+def _median(numbers: list[int]) -> int:
     """Returns the median, which tolerates a few false values, or 0 for an empty list."""
     return sorted(numbers)[len(numbers) // 2] if numbers else 0

@@ -22,7 +22,7 @@ ROUNDS_MAX = 10_000
 class StepLoop(EventLoop):
     """An event loop that does its work synchronously, inside :meth:`run`.
 
-    File descriptors are arbitrary numbers chosen by the caller, which signals readability with :meth:`stir`.
+    File descriptors are arbitrary numbers chosen by the caller, which signals readability with :meth:`signal_readable`.
     """
 
     def __init__(self) -> None:  # skips the base constructor, which starts a thread
@@ -48,7 +48,7 @@ class StepLoop(EventLoop):
         elif handler is not None:
             self._handlers[fd] = handler
 
-    def stir(self, fd: int) -> None:
+    def signal_readable(self, fd: int) -> None:
         """Calls a descriptor's handler, if it has one, as if the descriptor had become readable."""
         if (handler := self._handlers.get(fd)) is not None:
             handler(select.POLLIN)

@@ -51,23 +51,23 @@ class OrderedWorkerLink(CoordinatorLink):
         files: FileOwner = worker  # type: ignore[assignment]
         self._blobs = files.blobs
         self._puller = files.puller
-        self._puller.turn = self._turn
+        self._puller.switch_peer = self._try_next_source
         self._tries: dict[str, int] = {}
         # Queued messages of attempts that wait for their task.
-        self._held: dict[AttemptId, list[wire.FromCoordinator]] = {}
+        self._waiting_attempts: dict[AttemptId, list[wire.FromCoordinator]] = {}
         super().__init__(loop, facts, worker, lambda connected, fail: self._dial(party, connected, fail), note)
 
     def _dial(self, party: Party, connected: Callable[..., None], fail: Callable[..., None]) -> QuorumLink:
-        self._group = QuorumLink(self._loop, party, connected, fail, self._hear)
+        self._group = QuorumLink(self._loop, party, connected, fail, self._on_file_message)
         self._size = len(party.members.coordinators)
         return self._group
 
-    def _hear(self, message: AskPiece | BlobPiece | None) -> None:
+    def _on_file_message(self, message: AskPiece | BlobPiece | None) -> None:
         """Passes a piece to the blob puller. None means that its outstanding requests must be repeated."""
         if message is None:
             self._puller.restart()
         elif isinstance(message, BlobPiece):
-            self._puller.take(message)
+            self._puller.receive_piece(message)
 
     def say(self, message: wire.FromWorker) -> None:
         """Sends a message. Requests for file pieces bypass consensus."""
@@ -76,53 +76,55 @@ class OrderedWorkerLink(CoordinatorLink):
         else:
             super().say(message)
 
-    def _turn(self, blob: str) -> bool:
+    def _try_next_source(self, blob: str) -> bool:
         """Switches to the next coordinator after a missing or wrong blob. Returns False once all were tried."""
         tries = self._tries.pop(blob, 0) + 1
         if tries >= self._size:
             return False
         self._tries[blob] = tries
-        self._group.files.turn()
+        self._group.files.switch_source()
         return True
 
     # ---- attempts that wait for their tasks ------------------------------------------------------------
 
     def _running(self) -> Sequence[RunningAttempt]:
         """Returns all attempts, including those that are waiting for their task."""
-        return [*self._owner.running(), *[RunningAttempt(attempt, 0) for attempt in self._held]]
+        return [*self._owner.running(), *[RunningAttempt(attempt, 0) for attempt in self._waiting_attempts]]
 
     def _abort_attempts(self) -> None:
         """Aborts all attempts, including those that are waiting for their task."""
-        self._held.clear()
+        self._waiting_attempts.clear()
         self._owner.lose_lease()
 
     def _deliver(self, message: wire.FromCoordinator) -> None:
         """Forwards a message to the worker, or queues it until its attempt's task has been downloaded."""
         attempt = getattr(message, "attempt", None)
-        if isinstance(message, wire.StartAttempt) and attempt not in self._held:
+        if isinstance(message, wire.StartAttempt) and attempt not in self._waiting_attempts:
             try:
                 reference = decode_reference(message.spec)
             except msgspec.DecodeError:
                 reference = None  # the worker will report the malformed spec
             if reference is not None:
-                self._held[message.attempt] = [message]
-                self._find(message.attempt, reference)
+                self._waiting_attempts[message.attempt] = [message]
+                self._download_task(message.attempt, reference)
                 return
-        if attempt not in self._held:
+        if attempt not in self._waiting_attempts:
             self._owner.take(message)
         elif isinstance(message, wire.CancelAttempt):
-            del self._held[message.attempt]
+            del self._waiting_attempts[message.attempt]
             self._fail(message.attempt, FailureClass.CANCELLED, "the attempt was cancelled")
         else:
-            self._held[attempt].append(message)
+            self._waiting_attempts[attempt].append(message)
 
-    def _find(self, attempt: AttemptId, reference: TaskReference) -> None:
+    def _download_task(self, attempt: AttemptId, reference: TaskReference) -> None:
         self._blobs.pin(attempt.job, [reference.blob])
-        self._puller.want(reference.blob, reference.size, lambda error: self._begin(attempt, reference, error))
+        self._puller.request_blob(
+            reference.blob, reference.size, lambda error: self._on_task_downloaded(attempt, reference, error)
+        )
 
-    def _begin(self, attempt: AttemptId, reference: TaskReference, error: MrcoreError | None) -> None:
+    def _on_task_downloaded(self, attempt: AttemptId, reference: TaskReference, error: MrcoreError | None) -> None:
         """Delivers an attempt's queued messages with the resolved task, or fails the attempt."""
-        messages = self._held.pop(attempt, None)
+        messages = self._waiting_attempts.pop(attempt, None)
         if messages is None:
             return
         try:

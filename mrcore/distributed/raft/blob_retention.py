@@ -30,19 +30,19 @@ class BlobRetention:
 
     def replica_of(self, snapshot: Snapshot) -> Replica:
         """Returns a replica restored from a snapshot, and retains the blobs of its current and future steps."""
-        replica = Replica(snapshot.data, self._hear)
+        replica = Replica(snapshot.data, self._on_record)
         for job in replica.ledger.jobs.values():
             if not job.outcome:
-                self._keep(job.name, job.payload)
+                self._pin_and_fetch(job.name, job.payload)
         return replica
 
-    def _hear(self, record: Record) -> None:
+    def _on_record(self, record: Record) -> None:
         if isinstance(record, JobAdmitted):
-            self._keep(record.job, record.payload)
+            self._pin_and_fetch(record.job, record.payload)
         elif isinstance(record, JobEnded):
             self._blobs.unpin(record.job)
 
-    def _keep(self, step: str, payload: bytes) -> None:
+    def _pin_and_fetch(self, step: str, payload: bytes) -> None:
         blobs = blobs_of(decode_payload(payload))
         self._blobs.pin(step, [blob.name for blob in blobs])
         self._get(step, blobs)

@@ -10,7 +10,7 @@ import os
 
 from mrcore.cluster.raft.entries import Group as Voters
 from mrcore.cluster.raft.log import Snapshot
-from mrcore.distributed.coordinator.state_folder import RAFT, own_folder, own_secret
+from mrcore.distributed.coordinator.state_folder import RAFT, ensure_state_subdirectory, load_or_create_secret
 from mrcore.distributed.raft.known_peers import belongs_to_group, forget_group
 from mrcore.distributed.raft.raft_disk import RaftDisk
 from mrcore.distributed.raft.replica import encode_image
@@ -40,29 +40,31 @@ def open_disk(state: bytes, group: Group) -> RaftDisk:
     # Check before creating the directory. If a refused start left it behind, the standalone coordinator could no longer
     # start.
     if not os.path.isdir(log_directory):
-        _check_beginning(state, group)
+        _check_can_bootstrap(state, group)
     try:
         disk = RaftDisk(
-            RealDisk(own_folder(state, RAFT)), int.from_bytes(os.urandom(8)), lambda: _first_snapshot(state, group)
+            RealDisk(ensure_state_subdirectory(state, RAFT)),
+            int.from_bytes(os.urandom(8)),
+            lambda: _first_snapshot(state, group),
         )
     except CorruptionError as error:
         if not str(error).startswith(CORRUPT):
             raise
-        raise CorruptionError(f"{error}: remove {shown(log_directory)}, and {_how_to_go_on(group)}") from error
-    _leave_old_log(state)
+        raise CorruptionError(f"{error}: remove {shown(log_directory)}, and {_lost_log_advice(group)}") from error
+    _archive_standalone_journal(state)
     return disk
 
 
-def _how_to_go_on(group: Group) -> str:
+def _lost_log_advice(group: Group) -> str:
     if len(group.names) == 1:
         return "start with an empty --state: no other coordinator has the log"
     return "start this coordinator with --join: it then joins as a new voter, and gets the log from the others"
 
 
-def _check_beginning(state: bytes, group: Group) -> None:
+def _check_can_bootstrap(state: bytes, group: Group) -> None:
     """Raises UsageError if it is not safe to bootstrap a new log in a state directory."""
     if belongs_to_group(state) and not (group.joins and len(group.names) > 1):
-        raise UsageError(f"the Raft log is missing: {shown(os.path.join(state, RAFT))}: {_how_to_go_on(group)}")
+        raise UsageError(f"the Raft log is missing: {shown(os.path.join(state, RAFT))}: {_lost_log_advice(group)}")
     if os.path.isdir(os.path.join(state, _JOURNAL)) and (group.joins or len(group.names) > 1):
         raise UsageError(
             f"{shown(state)} has the log of a single coordinator: start this coordinator with only its own address "
@@ -84,19 +86,19 @@ def _first_snapshot(state: bytes, group: Group) -> Snapshot:
         UsageError: the directory has lost its Raft log, or has a standalone journal while there are other founders.
         MrcoreError: the standalone journal cannot be read.
     """
-    _check_beginning(state, group)
+    _check_can_bootstrap(state, group)
     if belongs_to_group(state):
         forget_group(state)
     voters = Voters(tuple(sorted(group.names)))
     if not os.path.isdir(os.path.join(state, _JOURNAL)):
         return Snapshot(0, 0, voters, b"")
-    log = FileLog(RealDisk(own_folder(state, _JOURNAL)), int.from_bytes(os.urandom(8)))
-    image = encode_image(0, own_secret(state), encode_ledger(log.ledger))
+    log = FileLog(RealDisk(ensure_state_subdirectory(state, _JOURNAL)), int.from_bytes(os.urandom(8)))
+    image = encode_image(0, load_or_create_secret(state), encode_ledger(log.ledger))
     log.close()
     return Snapshot(1, 0, voters, image)  # index 1, so that a member with an empty log is sent the snapshot
 
 
-def _leave_old_log(state: bytes) -> None:
+def _archive_standalone_journal(state: bytes) -> None:
     """Renames a standalone coordinator's journal out of the way, once its contents are in the Raft log."""
     with writing(state):
         if os.path.isdir(os.path.join(state, _JOURNAL)):

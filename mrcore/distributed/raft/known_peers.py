@@ -46,10 +46,10 @@ class KnownPeers:
         if not self._known.group:
             self._known.name = name_in_log(number, self._known.state, joins=joins)
         self.number = number
-        self._told: dict[str, str] = {}  # the group id that each peer reported, by number
-        self._keep()
+        self._peer_groups: dict[str, str] = {}  # the group id that each peer reported, by number
+        self._save()
 
-    def _keep(self) -> None:
+    def _save(self) -> None:
         write_sealed(self._path, msgspec.msgpack.encode(self._known))
 
     @property
@@ -72,7 +72,7 @@ class KnownPeers:
         """Whether this coordinator has the name of a joiner rather than a founder."""
         return self.name != self.number
 
-    def meet(self, number: str, state: str, name: str, group: str) -> str:
+    def check_peer(self, number: str, state: str, name: str, group: str) -> str:
         """Checks and records a peer's identity. Returns the reason to reject it, or "" if it is accepted.
 
         Args:
@@ -90,14 +90,14 @@ class KnownPeers:
         if not (is_same or is_joining or is_new_member) and (saved.group or number in saved.states):
             remedy = "start it with its original directory, or with --join if it is new or that directory is lost"
             return f"the peer may have forgotten a vote, because its state directory has changed: {remedy}"
-        self._told[number] = group
+        self._peer_groups[number] = group
         if not is_same or (self.joins and group and not saved.group):
             saved.states[number] = state
             saved.group = saved.group or (group if self.joins else "")
-            self._keep()
+            self._save()
         return ""
 
-    def found(self, numbers: Sequence[str]) -> str:
+    def try_bootstrap(self, numbers: Sequence[str]) -> str:
         """Founds the group once all coordinators have been seen. Returns why voting must wait, or else ""."""
         saved = self._known
         if saved.group or self.joins:
@@ -105,10 +105,10 @@ class KnownPeers:
         if missing := [number for number in numbers if number not in {self.number: "", **saved.states}]:
             return f"bootstrap needs all coordinators: waiting for {', '.join(missing)}"
         name = self._name_of(saved.states)
-        if any(group not in ("", name) for group in self._told.values()):
+        if any(group not in ("", name) for group in self._peer_groups.values()):
             return "the other coordinators have a log already: start this one with --join"
         saved.group = name
-        self._keep()
+        self._save()
         return ""
 
     def _name_of(self, states: dict[str, str]) -> str:

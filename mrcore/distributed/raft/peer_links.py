@@ -33,10 +33,10 @@ if TYPE_CHECKING:
 
     from mrcore.net.addresses import Address
     from mrcore.net.event_loop import EventLoop
-    from mrcore.net.greeting import Known
+    from mrcore.net.greeting import AuthenticatedConnection
     from mrcore.net.tokens import TokenSource
 
-Said = Message | Introduce | OfferBlobs | HaveBlobs | AskPiece | BlobPiece
+RaftPeerMessage = Message | Introduce | OfferBlobs | HaveBlobs | AskPiece | BlobPiece
 _ANY: Any = (
     Append
     | Appended
@@ -50,7 +50,7 @@ _ANY: Any = (
     | AskPiece
     | BlobPiece
 )
-_DECODER: msgspec.msgpack.Decoder[Said] = msgspec.msgpack.Decoder(_ANY)
+_DECODER: msgspec.msgpack.Decoder[RaftPeerMessage] = msgspec.msgpack.Decoder(_ANY)
 _encode = msgspec.msgpack.Encoder().encode
 
 
@@ -108,18 +108,18 @@ class PeerLinks:
         group: Group,
         folder: bytes,
         tokens: TokenSource,
-        take: Callable[[str, Said], None],
+        take: Callable[[str, RaftPeerMessage], None],
         met: Callable[[str], None],
         lost: Callable[[str], None],
         note: Callable[[str], None],
     ) -> None:
         self._group = group
-        self._take = take
-        self._lost = lost
+        self._on_peer_message = take
+        self._on_peer_lost = lost
         self._note = note
         self._tokens = tokens
         self._loop = loop
-        self._met = met
+        self._on_peer_connected = met
         self.known = KnownPeers(folder, group.me, joins=group.joins)
         self.me = self.known.name
         self._process = os.urandom(8).hex()
@@ -129,8 +129,8 @@ class PeerLinks:
             for number, address in group.addresses.items()
             if number != group.me
         }
-        self._said = dict[str, str]()  # the last warning logged about each coordinator
-        self._inward: dict[IncomingConnection, None] = {}  # each is named with its peer's name in the log
+        self._last_warnings = dict[str, str]()  # the last warning logged about each coordinator
+        self._incoming: dict[IncomingConnection, None] = {}  # each is named with its peer's name in the log
 
     def introduction(self, to: str) -> Introduce:
         """Returns the message that identifies this coordinator to the given peer."""
@@ -140,32 +140,32 @@ class PeerLinks:
             to, self.me, __version__, addresses, peers.state, self._process, peers.group, self._tokens.digest()
         )
 
-    def send(self, to: str, message: Said) -> None:
+    def send(self, to: str, message: RaftPeerMessage) -> None:
         """Sends a message if there is a connection."""
         if (number := number_of(to)) in self._others:
             self._others[number].send(_encode(message))
 
-    def is_here(self, name: str) -> bool:
+    def is_connected(self, name: str) -> bool:
         """Returns whether a peer has a connection to this coordinator. The death of its process closes it at once."""
-        return bool(name) and any(link.name == name for link in self._inward)
+        return bool(name) and any(link.name == name for link in self._incoming)
 
     @property
-    def here(self) -> dict[str, str]:
+    def connected_members(self) -> dict[str, str]:
         """The log names of this coordinator and its connected peers, by number."""
-        names = [self.me, *(link.name for link in self._inward)]
+        names = [self.me, *(link.name for link in self._incoming)]
         return {number_of(name): name for name in names if name}
 
     def complain(self, name: str, text: str) -> None:
         """Logs a problem with a peer, unless it is the same as the last one logged for that peer."""
-        if self._said.get(name) != text:
-            self._said[name] = text
+        if self._last_warnings.get(name) != text:
+            self._last_warnings[name] = text
             self._note(f"coordinator {name} ({self._group.addresses.get(name, 'unknown')}): {text}")
 
     def close(self) -> None:
         """Closes all connections."""
         for other in self._others.values():
             other.close()
-        for link in list(self._inward):
+        for link in list(self._incoming):
             link.connection.close()
 
     # ---- outgoing connections: see mrcore.net.reconnecting.ReplicaHandler -------------------
@@ -174,7 +174,7 @@ class PeerLinks:
         """Introduces this coordinator."""
         number = self._number_at(link)
         link.send(_encode(self.introduction(number)))
-        self._met(number)
+        self._on_peer_connected(number)
 
     def on_message(self, link: ReplicaConnection, payload: memoryview) -> None:
         """Raises ProtocolError: a peer sends only on its own outgoing connections."""
@@ -189,31 +189,31 @@ class PeerLinks:
 
     # ---- incoming connections ----------------------------------------------------------------
 
-    def admit(self, known: Known) -> None:
+    def admit(self, known: AuthenticatedConnection) -> None:
         """Starts reading from another coordinator's connection, unless its number is not a peer's."""
         name = known.peer.identity
         if name not in self._others:
             self.complain(name, "refused, because it claims this coordinator's number: check its --id and --peers")
             known.connection.close()
             return
-        link = IncomingConnection(known, FRAME_MAX, self._hear, self._end)
-        self._inward[link] = None
+        link = IncomingConnection(known, FRAME_MAX, self._handle_payload, self._on_link_closed)
+        self._incoming[link] = None
         link.start(self._loop)
 
-    def _hear(self, link: IncomingConnection, payload: memoryview) -> None:
+    def _handle_payload(self, link: IncomingConnection, payload: memoryview) -> None:
         message = decode_payload(_DECODER, payload)
-        link.name = link.name or self._meet(link.peer.identity, message)
-        self._take(link.name, message)
+        link.name = link.name or self._check_introduction(link.peer.identity, message)
+        self._on_peer_message(link.name, message)
 
-    def _end(self, link: IncomingConnection, error: MrcoreError | None) -> None:
+    def _on_link_closed(self, link: IncomingConnection, error: MrcoreError | None) -> None:
         if error is not None:
             self.complain(link.peer.identity, str(error))
-        self._inward.pop(link, None)
+        self._incoming.pop(link, None)
         link.connection.abort()
-        if link.name and not self.is_here(link.name):
-            self._lost(link.name)
+        if link.name and not self.is_connected(link.name):
+            self._on_peer_lost(link.name)
 
-    def _meet(self, number: str, message: Said) -> str:
+    def _check_introduction(self, number: str, message: RaftPeerMessage) -> str:
         """Validates a peer's introduction, and returns the peer's name in the log.
 
         Raises:
@@ -243,12 +243,12 @@ class PeerLinks:
                 "both"
             )
         if number_of(message.name) != number or (
-            self.is_here(message.name) and self._processes[message.name] != message.process
+            self.is_connected(message.name) and self._processes[message.name] != message.process
         ):
             raise ProtocolError(
                 "another process has the peer's identity: start each coordinator once, with its own --state"
             )
-        if reason := self.known.meet(number, message.state, message.name, message.group):
+        if reason := self.known.check_peer(number, message.state, message.name, message.group):
             raise ProtocolError(reason)
         self._processes[message.name] = message.process
         if message.tokens != expected.tokens:

@@ -13,7 +13,7 @@ from mrcore.wire.stamped_frames import StampedFrames
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.net.greeting import Known
+    from mrcore.net.greeting import AuthenticatedConnection
 
 PENDING_MAX = 4096
 PENDING_S = 2.0
@@ -21,7 +21,7 @@ PENDING_S = 2.0
 
 
 class _Pending(NamedTuple):
-    known: Known
+    known: AuthenticatedConnection
     since: float
 
 
@@ -36,13 +36,13 @@ class PendingConnections:
         """Whether no connections are pending."""
         return not self._pending
 
-    def add(self, known: Known) -> None:
+    def add(self, known: AuthenticatedConnection) -> None:
         """Holds a connection. If there are too many, the oldest one is closed."""
         self._pending.append(_Pending(known, time.monotonic()))
         if len(self._pending) > PENDING_MAX:
             self._pending.pop(0).known.connection.abort()
 
-    def take_all(self) -> list[Known]:
+    def take_all(self) -> list[AuthenticatedConnection]:
         """Returns all connections, which belong to the caller from then on."""
         connections = self._pending
         self._pending = []

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.distributed.raft.raft_runner import RaftRunner
     from mrcore.distributed.raft.replica import Replica
     from mrcore.net.event_loop import EventLoop
-    from mrcore.net.greeting import Known, PeerConnection
+    from mrcore.net.greeting import AuthenticatedConnection, PeerConnection
     from mrcore.storage.inputs.blobs import BlobStore
     from mrcore.wire.view_messages import SeenLog
 
@@ -31,11 +31,11 @@ ENTRY_BYTES = 1 << 20
 """Records go into one entry up to this size, so that heartbeats get through between entries."""
 
 
-LOOK_S = 1.0  # how often a blocked append checks that the Raft thread is alive
+LIVENESS_POLL_S = 1.0  # how often a blocked append checks that the Raft thread is alive
 
 
 class Leader(Protocol):
-    """The Raft node as the leader's server uses it. All methods except ``spread`` must run on its loop thread.
+    """The Raft node as the leader's server uses it. All methods except ``replicate_blobs`` must run on its loop thread.
 
     Attributes:
         loop: the Raft event loop.
@@ -56,7 +56,7 @@ class Leader(Protocol):
     def compact(self, term: int, index: int, data: bytes) -> None: ...
     def read(self, term: int, told: Callable[[int], None]) -> None: ...
     def describe(self) -> SeenLog: ...
-    def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None: ...
+    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None: ...
 
 
 class RaftLog:
@@ -105,7 +105,7 @@ class RaftLog:
         index = -1
         while index < 0:
             try:
-                index = results.get(timeout=LOOK_S)
+                index = results.get(timeout=LIVENESS_POLL_S)
             except queue.Empty:
                 index = index if self._leader.loop.is_alive else 0
         if not index:
@@ -152,26 +152,29 @@ class RaftBackend:
         self.count_voters()
         self._loop: EventLoop
         # Hands a connection to the server, on the server's thread. None while it is not listening.
-        self._admit: Callable[[Known], None] | None = None
+        self._admit: Callable[[AuthenticatedConnection], None] | None = None
         self._passed: list[PeerConnection] = []  # connections that were handed to the server
 
     def count_voters(self) -> None:
-        """Updates ``safe`` from the number of voters; learners add no fault tolerance. Runs on the Raft thread."""
+        """Updates ``durability`` from the number of voters; learners add no fault tolerance.
+
+        Runs on the Raft thread.
+        """
         node = self._leader.runner.node
         # A membership change may be uncommitted.
         size = min(len(node.log.group.voters), len(node.log.group_at(node.commit).voters))
-        self.safe = f"while at most {(size - 1) // 2} of {size} coordinators are down or cut off"
+        self.durability = f"while at most {(size - 1) // 2} of {size} coordinators are down or cut off"
 
     def open_log(self) -> RaftLog:
         """Returns the log."""
         return self._log
 
-    def listen(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
+    def listen(self, loop: EventLoop, admit: Callable[[AuthenticatedConnection], None]) -> None:
         """Registers the handler for the connections that the Raft thread accepts."""
         self._loop = loop
         self._admit = admit
 
-    def pass_on(self, known: Known) -> None:
+    def pass_on(self, known: AuthenticatedConnection) -> None:
         """Moves a worker's or driver's connection to the server's loop. Runs on the Raft thread."""
         admit = self._admit
         if admit is None:  # the server has stopped listening
@@ -182,11 +185,11 @@ class RaftBackend:
         known.connection.move(self._loop.watch)
         self._loop.soon(lambda: admit(known))
 
-    def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
         """Replicates a step's blobs, and calls back on the server's loop once a quorum has them."""
-        self._leader.spread(step, blobs, lambda: self._loop.soon(told))
+        self._leader.replicate_blobs(step, blobs, lambda: self._loop.soon(told))
 
-    def confirm(self, told: Callable[[SeenLog | None], None]) -> None:
+    def confirm_leadership(self, told: Callable[[SeenLog | None], None]) -> None:
         """Confirms leadership with a quorum, and then calls back. If leadership is lost, it never calls back."""
 
         def answer(index: int) -> None:

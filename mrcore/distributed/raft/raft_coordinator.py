@@ -46,9 +46,9 @@ if TYPE_CHECKING:
     from mrcore.cluster.raft.actions import Commit, ReportRole, Restore
     from mrcore.cluster.raft.messages import Message
     from mrcore.distributed.driver.submissions import TaskBlob
-    from mrcore.distributed.raft.peer_links import Group, Said
+    from mrcore.distributed.raft.peer_links import Group, RaftPeerMessage
     from mrcore.distributed.raft.raft_disk import RaftDisk
-    from mrcore.net.greeting import Known
+    from mrcore.net.greeting import AuthenticatedConnection
 
 CONFIG = RaftConfig(heartbeat_ns=250_000_000, election_ns=1_000_000_000)
 """A dead process is detected at once, so heartbeats only have to detect failed machines and networks."""
@@ -79,12 +79,12 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         self._group = group
         self.server: ClusterServer | None = None
         self._backend: RaftBackend | None = None
-        self._busy: threading.Thread | None = None  # starts or stops a server
+        self._transition_thread: threading.Thread | None = None  # starts or stops a server
         self._takeover: Takeover | None = None
-        self._waiting: list[_Proposal] = []
+        self._proposals: list[_Proposal] = []
         self._pending = PendingConnections()
         self._next_change_ns = 0
-        self._why_not = ""
+        self._bootstrap_wait_reason = ""
         super().__init__(
             options, RAFT, lambda: open_disk(options.folder, group), lambda disk: self._assemble(disk, config or CONFIG)
         )
@@ -100,20 +100,27 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         self._applied = disk.state.snapshot.index
         others = [name for name in group.names if name != group.me]
         self.links = PeerLinks(
-            self.loop, group, folder, options.tokens, self._take, self._met, self._lost, options.note
+            self.loop,
+            group,
+            folder,
+            options.tokens,
+            self._on_peer_message,
+            self._on_peer_connected,
+            self._on_peer_lost,
+            options.note,
         )
         self._copies = BlobCopies(
             self.blobs, others, lambda name, message: self.loop.soon(lambda: self.links.send(name, message)), self._note
         )
         self._retention = BlobRetention(
-            self.blobs, lambda step, blobs: self._files.soon(lambda: self._copies.settle(step, blobs))
+            self.blobs, lambda step, blobs: self._files.soon(lambda: self._copies.on_step_logged(step, blobs))
         )
         self.replica: Replica | None = self._retention.replica_of(disk.state.snapshot)
         self.runner = RaftRunner(self.loop, self.links.me, disk, config, self)
 
-    def tell_metrics(self, told: Callable[[str], None]) -> None:
+    def request_metrics(self, told: Callable[[str], None]) -> None:
         """Passes the cluster's metrics to the callback, or "" on a follower. Safe to call from any thread."""
-        told("") if (server := self.server) is None else server.tell_metrics(told)
+        told("") if (server := self.server) is None else server.request_metrics(told)
 
     # ---- Raft actions: see mrcore.distributed.raft.raft_runner.RunnerOwner --------------------------------
     # The runner is not reentrant, so these must not call it.
@@ -131,8 +138,8 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
             if self._bytes > max(COMPACT_BYTES, 2 * self._snapshot_bytes):
                 self._bytes = 0
                 self.loop.soon(self._compact)
-        while self._waiting and self._waiting[0].last <= self._applied:
-            proposal = self._waiting.pop(0)
+        while self._proposals and self._proposals[0].last <= self._applied:
+            proposal = self._proposals.pop(0)
             proposal.told(proposal.last)
 
     def restore(self, action: Restore) -> None:
@@ -155,12 +162,12 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
 
     def _step_down(self) -> None:
         """Fails pending proposals, and stops the server if there is one."""
-        proposals = self._waiting
-        self._waiting = []
+        proposals = self._proposals
+        self._proposals = []
         self._takeover = None
         for proposal in proposals:
             proposal.told(0)
-        self._files.soon(self._copies.forget)
+        self._files.soon(self._copies.abandon_offers)
         if self.server is not None:
             self._note("no longer the leader: another coordinator takes over all jobs")
             self._stop_server()
@@ -195,9 +202,9 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
                 self._note(f"cannot run the cluster: {error}")
                 self.loop.soon(lambda: self._retry_start(term))
             else:
-                self.loop.soon(lambda: self._open(server, backend, term))
+                self.loop.soon(lambda: self._on_server_started(server, backend, term))
 
-        self._busy = _started(run, "mrcore-begin")
+        self._transition_thread = _start_daemon_thread(run, "mrcore-begin")
 
     def _retry_start(self, term: int) -> None:
         """Retries after a delay if this is still the leader: the system may have been out of resources."""
@@ -205,11 +212,11 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         if self.leads(term):
             self._takeover = Takeover(self, term, RETRY_S)
 
-    def _open(self, server: ClusterServer, backend: RaftBackend, term: int) -> None:
+    def _on_server_started(self, server: ClusterServer, backend: RaftBackend, term: int) -> None:
         """Hands the pending connections to a new server, or stops it if leadership was lost while it started."""
         self.server = server
         self._backend = backend
-        self._busy = None
+        self._transition_thread = None
         if not self.leads(term):
             self._stop_server()
             return
@@ -227,11 +234,11 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
             server.close()
             self.loop.soon(self._rebuild)
 
-        self._busy = _started(run, "mrcore-end")
+        self._transition_thread = _start_daemon_thread(run, "mrcore-end")
 
     def _rebuild(self) -> None:
         """Rebuilds the replica from the log, because the server's state may include uncommitted entries."""
-        self._busy = None
+        self._transition_thread = None
         log = self.runner.node.log
         self.replica = self._retention.replica_of(log.snapshot)
         self.replica.apply(log.entries(log.snapshot.index + 1, self._applied + 1))
@@ -247,7 +254,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         if not index or index <= self._applied:
             told(index)
         else:
-            self._waiting.append(_Proposal(index, told))
+            self._proposals.append(_Proposal(index, told))
 
     def compact(self, term: int, index: int, data: bytes) -> None:
         """Replaces the entries up to ``index`` with a snapshot, if this coordinator still leads in ``term``."""
@@ -270,9 +277,9 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         ]
         return SeenLog(node.term, node.commit, tuple(coordinators))
 
-    def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
         """Replicates a step's blobs, and calls back once a quorum has them. Safe to call from any thread."""
-        self._files.soon(lambda: self._copies.spread(step, blobs, told))
+        self._files.soon(lambda: self._copies.replicate_blobs(step, blobs, told))
 
     def fetch(self, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
         """Downloads any of the blobs that are missing from the peers, and calls back once all are here."""
@@ -280,7 +287,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
 
     # ---- connections --------------------------------------------------------------------------------------------
 
-    def _admit(self, known: Known) -> None:
+    def _admit(self, known: AuthenticatedConnection) -> None:
         if known.peer.role is Role.PEER:
             self.links.admit(known)
         elif self._backend is not None:
@@ -294,29 +301,29 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         """Redirects pending connections to the leader, if that is another coordinator."""
         leader = self.runner.node.leader
         # False if there is no leader, if this is the leader, or if the leader has just died.
-        is_reachable = self.links.is_here(leader)
+        is_reachable = self.links.is_connected(leader)
         self._pending.redirect(str(self._group.addresses[number_of(leader)]) if is_reachable else "")
 
-    def _met(self, name: str) -> None:
-        self._files.soon(lambda: self._copies.met(name))
+    def _on_peer_connected(self, name: str) -> None:
+        self._files.soon(lambda: self._copies.on_peer_connected(name))
 
     def _bootstrap(self) -> None:
         """Starts voting once the group is bootstrapped, or this coordinator has joined it."""
         if not self.runner.has_begun:
-            reason = self.links.known.found(self._group.names)
+            reason = self.links.known.try_bootstrap(self._group.names)
             if not reason:
                 self.runner.begin()
-            elif reason != self._why_not:
+            elif reason != self._bootstrap_wait_reason:
                 self._note(reason)
-            self._why_not = reason
+            self._bootstrap_wait_reason = reason
 
-    def _lost(self, name: str) -> None:
+    def _on_peer_lost(self, name: str) -> None:
         self.runner.suspect(name)
 
-    def _take(self, name: str, message: Said) -> None:
+    def _on_peer_message(self, name: str, message: RaftPeerMessage) -> None:
         match message:
             case OfferBlobs() | HaveBlobs() | AskPiece() | BlobPiece():
-                self._files.soon(lambda: self._copies.take(number_of(name), message))
+                self._files.soon(lambda: self._copies.handle_message(number_of(name), message))
             case Introduce():
                 self._bootstrap()
             case _:
@@ -342,9 +349,9 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
             return
         if self.server is not None and now_ns >= self._next_change_ns:
             self._next_change_ns = now_ns + int(CHANGE_S * 1e9)
-            self.runner.change(self.links.here)
-            self._files.soon(self._copies.repeat)
-        if self._takeover is not None and self._busy is None and self._takeover.is_over(self._applied):
+            self.runner.change(self.links.connected_members)
+            self._files.soon(self._copies.resend_offers)
+        if self._takeover is not None and self._transition_thread is None and self._takeover.is_over(self._applied):
             self._start_server()
 
     def _close_connections(self) -> None:
@@ -358,7 +365,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
 
     def _close_log(self) -> None:
         for _ in range(2):  # a second thread closes a server that was starting
-            if (busy := self._busy) is not None:
+            if (busy := self._transition_thread) is not None:
                 busy.join(CLOSE_S)
             self._await_loop()
         if (server := self.server) is not None:
@@ -366,7 +373,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         self.runner.close()
 
 
-def _started(run: Callable[[], None], name: str) -> threading.Thread:
+def _start_daemon_thread(run: Callable[[], None], name: str) -> threading.Thread:
     """Starts a daemon thread and then returns it, so that any thread that sees it can join it."""
     thread = threading.Thread(target=run, name=name, daemon=True)
     thread.start()

@@ -88,16 +88,16 @@ class RaftRunner:
     def receive(self, sender: str, message: Message) -> None:
         """Handles a message from another node."""
         if self.has_begun:
-            self._do(self.node.receive(sender, message, time.monotonic_ns()))
+            self._execute_actions(self.node.receive(sender, message, time.monotonic_ns()))
 
     def suspect(self, name: str) -> None:
         """Notifies the node that a peer has probably died."""
-        self._do(self.node.suspect(name, time.monotonic_ns()))
+        self._execute_actions(self.node.suspect(name, time.monotonic_ns()))
 
     def propose(self, data: Sequence[bytes]) -> int:
         """Appends entries, and returns the index of the last one, or 0 if this node is not the leader."""
         first, actions = self.node.propose(data, time.monotonic_ns())
-        self._do(actions)
+        self._execute_actions(actions)
         return first and first + len(data) - 1
 
     def change(self, here: Mapping[str, str]) -> None:
@@ -107,17 +107,17 @@ class RaftRunner:
         """
         if (group := next_group(self.node.log.group, here)) is not None:
             with contextlib.suppress(UsageError):  # the node cannot accept this change yet
-                self._do(self.node.change(group, time.monotonic_ns())[1])
+                self._execute_actions(self.node.change(group, time.monotonic_ns())[1])
 
     def read(self, told: Callable[[int], None]) -> None:
         """Confirms leadership, and calls back with the current commit index, or with 0 if another node leads."""
         number = next(self._numbers)
         self._reads[number] = told
-        self._do(self.node.read(number, time.monotonic_ns()))
+        self._execute_actions(self.node.read(number, time.monotonic_ns()))
 
     def compact(self, index: int, data: bytes) -> None:
         """Replaces the entries up to ``index`` with a snapshot."""
-        self._do(self.node.compact(index, data, time.monotonic_ns()))
+        self._execute_actions(self.node.compact(index, data, time.monotonic_ns()))
 
     def close(self) -> None:
         """Stops the node after finishing its pending writes."""
@@ -128,7 +128,7 @@ class RaftRunner:
 
     # ---- the node's actions ----------------------------------------------------------------------------
 
-    def _do(self, actions: Sequence[Action]) -> None:
+    def _execute_actions(self, actions: Sequence[Action]) -> None:
         if self._has_failed:
             return
         for action in actions:
@@ -150,7 +150,7 @@ class RaftRunner:
         if error is not None:
             self._fail(error)
             return
-        self._do(self.node.written(last.number, time.monotonic_ns()))
+        self._execute_actions(self.node.written(last.number, time.monotonic_ns()))
 
     def _fail(self, error: Exception) -> None:
         self._has_failed = True
@@ -167,7 +167,7 @@ class RaftRunner:
     def work(self, now_ns: int) -> None:
         """Fires the node's timers if they are due."""
         if self.has_begun and now_ns >= self.node.due_ns:
-            self._do(self.node.pass_time(now_ns))
+            self._execute_actions(self.node.pass_time(now_ns))
 
     def leave(self, error: BaseException | None) -> None:
         """Stops the writer thread when the event loop ends."""

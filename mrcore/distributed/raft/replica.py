@@ -51,7 +51,7 @@ class Replica:
     """
 
     def __init__(self, data: bytes = b"", heard: Callable[[Record], None] = lambda record: None) -> None:
-        self._heard = heard
+        self._on_record = heard
         image = _IMAGE.decode(data) if data else None
         self.ledger = Ledger() if image is None else decode_ledger(image.ledger)
         self.secret, self.time_ns = (b"", 0) if image is None else (image.secret, image.time_ns)
@@ -66,7 +66,7 @@ class Replica:
                 for data in batch.records:
                     record = decode_record(data)
                     self.ledger.apply(record)
-                    self._heard(record)
+                    self._on_record(record)
 
     def encode(self) -> bytes:
         """Returns the data of a snapshot."""

@@ -62,15 +62,15 @@ class Takeover:
         self._begin = time.monotonic() + pause_s
         self._has_files = False
         self._next_fetch = 0.0
-        self._is_asked = False
+        self._is_read_requested = False
 
     def is_over(self, applied: int) -> bool:
         """Advances the takeover, and returns whether it is complete. The caller polls with its last applied index."""
         if (waited_s := time.monotonic() - self._begin) < 0:
             return False
-        if not self._is_asked:
-            self._is_asked = True
-            self._coordinator.read(self._term, self._hear)
+        if not self._is_read_requested:
+            self._is_read_requested = True
+            self._coordinator.read(self._term, self._on_read_index)
         replica = self._coordinator.replica
         if replica is None or not self._index or applied < self._index:
             return False
@@ -82,17 +82,17 @@ class Takeover:
                 if not job.outcome
                 for blob in blobs_of(decode_payload(job.payload))
             ]
-            self._coordinator.fetch(blobs, self._arrive)
+            self._coordinator.fetch(blobs, self._on_blobs_fetched)
         if not self._has_files and waited_s < FILES_S:
             return False
         # Wait at most four times the uncertainty: the last writer's clock and this one may each be off in either
         # direction.
         return self._clock.is_over(replica.time_ns, time.time_ns()) or waited_s * 1e9 > 4 * self._clock.uncertainty_ns
 
-    def _hear(self, index: int) -> None:
+    def _on_read_index(self, index: int) -> None:
         self._index = index
 
-    def _arrive(self) -> None:
+    def _on_blobs_fetched(self) -> None:
         self._has_files = True
 
 

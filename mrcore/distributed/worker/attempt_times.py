@@ -33,30 +33,30 @@ class AttemptTimes:
         self._began_ns = time.monotonic_ns()
         self._staged_ns = 0
         self.fetched_bytes = 0
-        self._wanted: dict[str, int] = {}  # when the fetch of each task's output started
+        self._fetch_starts: dict[str, int] = {}  # when the fetch of each task's output started
         # By holder: (holder, first start, last end, bytes, whether hedged, error).
         self._fetches: dict[str, tuple[str, int, int, int, bool, str]] = {}
 
-    def stage(self) -> None:
+    def record_staged(self) -> None:
         """Records that one of the driver's files has arrived."""
         self._staged_ns = self._now_ns()
 
-    def want(self, task: str) -> None:
+    def record_fetch_start(self, task: str) -> None:
         """Records that the fetch of a task's output has started."""
-        self._wanted.setdefault(task, self._now_ns())
+        self._fetch_starts.setdefault(task, self._now_ns())
 
     def get(self, task: str, event: Fetched) -> None:
         """Records that a task's output has arrived."""
         self._add(task, event.holder, event.size, "", is_hedged=event.is_hedged)
 
-    def miss(self, task: str, event: ReportLost) -> None:
+    def record_fetch_failure(self, task: str, event: ReportLost) -> None:
         """Records that a holder failed to serve a task's output."""
         self._add(task, event.holder, 0, event.reason.value, is_hedged=False)
 
     def _add(self, task: str, holder: str, size: int, error: str, *, is_hedged: bool) -> None:
         """Adds a finished fetch to the summary for its holder."""
         now_ns = self._now_ns()
-        start_ns = self._wanted.pop(task, now_ns)
+        start_ns = self._fetch_starts.pop(task, now_ns)
         _, first_ns, _, previous_bytes, was_hedged, previous_error = self._fetches.get(
             holder, ("", start_ns, 0, 0, False, "")
         )

@@ -24,7 +24,7 @@ from mrcore.wire import cluster_messages as wire
 from mrcore.wire.cluster_fields import HeldFile, RunningAttempt
 from mrcore.wire.cluster_messages import FROM_COORDINATOR, FROM_COORDINATOR_BYTES_MAX, FROM_WORKER
 from mrcore.wire.greetings import Role
-from mrcore.wire.led_by import NOBODY_LEADS, LedBy
+from mrcore.wire.led_by import NO_LEADER_MESSAGE, LedBy
 from mrcore.wire.payloads import UnknownMessage
 from mrcore.wire.worker_lease import WorkerLease
 
@@ -32,10 +32,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from mrcore.distributed.worker.told_counts import ToldCounts
+    from mrcore.distributed.worker.told_counts import HeartbeatCounts
     from mrcore.net.addresses import Address
     from mrcore.net.event_loop import EventLoop
-    from mrcore.net.greeting import Known
+    from mrcore.net.greeting import AuthenticatedConnection
     from mrcore.net.reconnecting import Dial
     from mrcore.net.tokens import TokenSource
 
@@ -55,7 +55,7 @@ class Facts(NamedTuple):
     host: str
     addresses: tuple[str, ...]
     build: str
-    counts: ToldCounts | None = None
+    counts: HeartbeatCounts | None = None
 
 
 class LinkOwner(Protocol):
@@ -145,7 +145,7 @@ class CoordinatorLink(ReconnectingConnection):
 
     def is_awaited(self, *, has_outputs: bool) -> bool:
         """Whether a job would lose work if the worker left now. Without a lease, no job counts on this worker."""
-        return bool(self._lease.ends_ns and (has_outputs or self._running() or self._lease.unheard()))
+        return bool(self._lease.ends_ns and (has_outputs or self._running() or self._lease.unacknowledged()))
 
     def beat_soon(self) -> None:
         """Sends the next heartbeat early. Calls within ``SOON_S`` share one heartbeat."""
@@ -168,7 +168,9 @@ class CoordinatorLink(ReconnectingConnection):
         if self._lease.ends_ns > now_ns:
             attempts = {progress.attempt: progress for progress in self._running()}
             attempts |= {
-                attempt: RunningAttempt(attempt, 0) for attempt in self._lease.unheard() if attempt not in attempts
+                attempt: RunningAttempt(attempt, 0)
+                for attempt in self._lease.unacknowledged()
+                if attempt not in attempts
             }
             running = list(attempts.values())
         self._lease.register(now_ns)
@@ -185,11 +187,13 @@ class CoordinatorLink(ReconnectingConnection):
             )
         )
 
-    def _beat(self) -> None:
+    def _send_heartbeat(self) -> None:
         self._next_beat = time.monotonic() + self._heartbeat_s
         sequence = self._lease.beat(time.monotonic_ns())
         files = self._owner.new_files(anew=sequence == 1)
-        counts, disk = ({}, (0, 0)) if self._facts.counts is None else self._facts.counts.tell(anew=sequence == 1)
+        counts, disk = (
+            ({}, (0, 0)) if self._facts.counts is None else self._facts.counts.for_heartbeat(anew=sequence == 1)
+        )
         self._send(wire.Heartbeat(1, sequence, tuple(self._running()), 0, files, (), counts, disk))
 
     # ---- incoming messages ------------------------------------------------------------------------
@@ -212,15 +216,15 @@ class CoordinatorLink(ReconnectingConnection):
                 for report in unacknowledged:
                     self._send(report)
             case wire.Heard():
-                self._lease.hear(message)
+                self._lease.acknowledge(message)
             case wire.LeaseLost():
                 if message.generation == self._lease.generation and self._is_registered:
                     self._lose_lease("the coordinator has declared this worker lost")
                     self._register()
             case LedBy():
-                self._disconnect(f"the leader is at {message.address}" if message.address else NOBODY_LEADS)
+                self._disconnect(f"the leader is at {message.address}" if message.address else NO_LEADER_MESSAGE)
                 if message.address:
-                    self._redialler.turn_to(message.address)
+                    self._redialler.redirect_to(message.address)
             case wire.Goodbye():
                 if self._lease.ends_ns:
                     self._lose_lease("the coordinator refused this worker for now")
@@ -249,18 +253,18 @@ class CoordinatorLink(ReconnectingConnection):
 
     # ---- connections ------------------------------------------------------------------------------
 
-    def _on_connected(self, known: Known) -> None:
+    def _on_connected(self, known: AuthenticatedConnection) -> None:
         self._owner.link_changed(f"{CONNECTED} {known.peer.identity}", None)
         self._register()
 
     def _on_connect_failed(self, error: MrcoreError) -> None:
         self._owner.link_changed(str(error), error)
-        self._redialler.again()
+        self._redialler.schedule_retry()
 
     def _on_disconnected(self, reason: str, pause_s: float) -> None:
         self._is_registered = False
         self._owner.link_changed(f"the connection to the coordinator has ended: {reason}", None)
-        self._redialler.again(pause_s)
+        self._redialler.schedule_retry(pause_s)
 
     def close(self, reason: str = "") -> None:
         """Deregisters, closes the connection and stops reconnecting."""
@@ -289,10 +293,10 @@ class CoordinatorLink(ReconnectingConnection):
             self._lose_lease("the coordinator did not answer before this worker's lease expired")
             self._disconnect("the coordinator does not answer")
         if self._is_registered and time.monotonic() >= self._next_beat:
-            self._beat()
+            self._send_heartbeat()
         super().work(now_ns)
         process_clock().wrong_ms = -(self._offset.wrong_ms or 0)
-        self._watch.look([("the coordinator", self._offset.wrong_ms)], now_ns)
+        self._watch.check_clocks([("the coordinator", self._offset.wrong_ms)], now_ns)
 
 
 def link_to(

@@ -40,15 +40,15 @@ _STOPPED_NS = 15_000_000_000
 class ProxyOwner(Protocol):
     """The callbacks through which the proxy reports on a job's local processes."""
 
-    def began(self, worker: str, attempt: AttemptId) -> None:
+    def on_attempt_assigned(self, worker: str, attempt: AttemptId) -> None:
         """Called when an attempt is assigned to a process."""
         ...
 
-    def heard(self, worker: str, message: wire.FromWorker) -> None:
+    def on_process_message(self, worker: str, message: wire.FromWorker) -> None:
         """Called with each message from a process."""
         ...
 
-    def broke_off(self, worker: str) -> None:
+    def on_protocol_violation(self, worker: str) -> None:
         """Called when a process's connection fails or violates the protocol, as when user code writes to it."""
         ...
 
@@ -77,7 +77,7 @@ class CoordinatorProxy:
     def start(self, start: wire.StartAttempt) -> None:
         """Queues an attempt for the next free process."""
         self._waiting.append(msgspec.structs.replace(start, generation=GENERATION))
-        self._give()
+        self._assign_waiting()
 
     def cancel(self, message: wire.CancelAttempt) -> bool:
         """Asks an attempt's process to stop it. If it has no process yet, dequeues it and returns False."""
@@ -88,20 +88,20 @@ class CoordinatorProxy:
         self._waiting = collections.deque(start for start in self._waiting if start.attempt != message.attempt)
         return False
 
-    def _give(self) -> None:
+    def _assign_waiting(self) -> None:
         """Sends queued attempts to free processes."""
         while self._waiting and self._free:
             worker, session = self._free.popitem()
             start = self._waiting.popleft()
             self._busy[start.attempt] = session
-            self._owner.began(worker, start.attempt)
+            self._owner.on_attempt_assigned(worker, start.attempt)
             self._send(session, start)
 
     def _send(self, session: Session, message: wire.FromCoordinator) -> None:
         try:
             session.send([message])
         except OSError:  # the attempt fails once the process's exit is detected
-            self._owner.broke_off(session.worker)
+            self._owner.on_protocol_violation(session.worker)
 
     # ---- calls from the supply ------------------------------------------------------------------
 
@@ -116,22 +116,22 @@ class CoordinatorProxy:
         """Decodes bytes from a process, and handles each complete message."""
         try:
             for message in session.receive(data, now_ns) if session.open else ():
-                self._take(session, message)
+                self._handle_message(session, message)
         except (AuthenticationError, ProtocolError, OSError):
-            self._owner.broke_off(session.worker)
+            self._owner.on_protocol_violation(session.worker)
 
-    def _take(self, session: Session, message: wire.FromWorker) -> None:
+    def _handle_message(self, session: Session, message: wire.FromWorker) -> None:
         """Forwards a message to the owner, and marks the process as free after it registers or ends an attempt."""
         self._heard_ns[session.worker] = time.monotonic_ns()
         if isinstance(message, wire.Register):
             session.generation = GENERATION
             session.send([wire.Registered(GENERATION, _LEASE_NS, _HEARTBEAT_NS)])
             self._free[session.worker] = session
-        self._owner.heard(session.worker, message)
+        self._owner.on_process_message(session.worker, message)
         if isinstance(message, wire.AttemptFinished | wire.AttemptFailed):
             self._busy.pop(message.attempt, None)
             self._free[session.worker] = session
-        self._give()
+        self._assign_waiting()
 
     def close(self, session: Session, now_ns: int) -> None:
         """Closes the connection of a process. A second call does nothing."""

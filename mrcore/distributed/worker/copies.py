@@ -50,22 +50,22 @@ class OutputCopies:
         self._folder_of = folder_of
         self._hold = hold
         self._fetchers: dict[str, Fetcher] = {}  # by step
-        self._coming: dict[str, set[str]] = {}  # the names of the files being fetched, by step
+        self._in_flight: dict[str, set[str]] = {}  # the names of the files being fetched, by step
         self._idle: set[str] = set()  # steps that had no fetches at the last check
         remove_tree(folder, ignore_errors=True)
         os.mkdir(folder, 0o700)
 
-    def make(self, message: wire.CopyOutput) -> None:
+    def replicate_output(self, message: wire.CopyOutput) -> None:
         """Starts fetching a replica of an output, unless it is already here or there is too little free space."""
         file = message.file
         step = message.key.job
         sources = places_of(file)
-        if not sources or not self._has_room(file.size_bytes) or os.path.lexists(self._path(step, file.name)):
+        if not sources or not self._has_free_space(file.size_bytes) or os.path.lexists(self._path(step, file.name)):
             return
         if step not in self._fetchers:
 
             def on_event(event: Fetched | ReportLost | MrcoreError) -> None:
-                self._place.loop.soon(lambda: self._hear(step, event))
+                self._place.loop.soon(lambda: self._handle_fetch_event(step, event))
 
             self._fetchers[step] = Fetcher(
                 self._folder,
@@ -77,12 +77,12 @@ class OutputCopies:
                 shares=_SHARES,
                 counts=self._place.counts,
             )
-        self._coming.setdefault(step, set()).add(file.name)
+        self._in_flight.setdefault(step, set()).add(file.name)
         self._fetchers[step].add([input_of(file, WHOLE)])
 
-    def rest(self) -> None:
+    def close_idle_fetchers(self) -> None:
         """Closes the fetchers that were idle in two consecutive calls. It may be called several times a second."""
-        idle = {step for step in self._fetchers if not self._coming[step]}
+        idle = {step for step in self._fetchers if not self._in_flight[step]}
         for step in sorted(idle & self._idle):
             self.forget(step)
         self._idle = idle
@@ -90,7 +90,7 @@ class OutputCopies:
     def forget(self, step: str) -> None:
         """Stops replicating a step's outputs. Finished replicas remain in the job's directory."""
         if (fetcher := self._fetchers.pop(step, None)) is not None:
-            del self._coming[step]
+            del self._in_flight[step]
             fetcher.cancel()
 
     def close(self) -> None:
@@ -101,20 +101,20 @@ class OutputCopies:
     def _path(self, step: str, name: str) -> bytes:
         return os.path.join(self._folder_of(step), name.encode() + COPY)
 
-    def _has_room(self, size: int) -> bool:
+    def _has_free_space(self, size: int) -> bool:
         disk = self._place.disk
         if disk is not None and disk.limit is not None and 2 * (disk.held + size) > disk.limit:
             return False
         usage = shutil.disk_usage(self._folder)
         return usage.free - size >= min(FREE_BYTES, usage.total // 4)
 
-    def _hear(self, step: str, event: Fetched | ReportLost | MrcoreError) -> None:
+    def _handle_fetch_event(self, step: str, event: Fetched | ReportLost | MrcoreError) -> None:
         """Moves a fetched replica into its job's directory, or stops replicating the step after a local error."""
         fetcher = self._fetchers.get(step)
         if fetcher is None:
             return  # the step was dropped, together with the file
         if isinstance(event, Fetched | ReportLost):
-            self._coming[step].discard(event.input.name)
+            self._in_flight[step].discard(event.input.name)
         else:  # the disk is full, for example
             self.forget(step)
         if isinstance(event, Fetched):

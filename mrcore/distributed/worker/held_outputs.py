@@ -21,12 +21,12 @@ class HeldOutputs:
     def __init__(self, locations: Locations | None = None) -> None:
         self._locations = locations
         self._by_job: dict[str, dict[str, HeldFile]] = {}
-        self._untold: list[HeldFile] = []
+        self._unreported: list[HeldFile] = []
 
     def add(self, file: HeldFile) -> None:
         """Records a new output, and queues it for the next heartbeat."""
         self._by_job.setdefault(_job_of(file.name), {})[file.name] = file
-        self._untold.append(file)
+        self._unreported.append(file)
         if self._locations is not None:
             self._locations.add(file)
 
@@ -57,16 +57,16 @@ class HeldOutputs:
     def __bool__(self) -> bool:
         return bool(self._by_job)
 
-    def untold(self, *, anew: bool) -> tuple[HeldFile, ...]:
+    def take_unreported(self, *, anew: bool) -> tuple[HeldFile, ...]:
         """Returns the next batch of outputs to report to the coordinator, and marks them as reported.
 
         Args:
             anew: start again with all outputs, because the worker has registered under a new generation.
         """
         if anew:
-            self._untold = [file for files in self._by_job.values() for file in files.values()]
-        batch = self._untold[:FILES_MAX]
-        self._untold = self._untold[FILES_MAX:]
+            self._unreported = [file for files in self._by_job.values() for file in files.values()]
+        batch = self._unreported[:FILES_MAX]
+        self._unreported = self._unreported[FILES_MAX:]
         return tuple(batch)
 
 

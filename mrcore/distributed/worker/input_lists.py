@@ -54,8 +54,8 @@ class InputLists:
         self._folder = folder
         self._addresses = addresses
         self._server = server
-        self._say = send
-        self._room = threading.Semaphore(QUESTIONS_MAX)
+        self._reply = send
+        self._listing_slots = threading.Semaphore(QUESTIONS_MAX)
         self._waiting = threading.Semaphore(WAITING_MAX)
         os.makedirs(folder, 0o700, exist_ok=True)
         for name in os.listdir(folder):
@@ -78,17 +78,19 @@ class InputLists:
                 threading.Thread(target=self._answer, args=(question,), name="find-inputs", daemon=True).start()
                 return
             self._waiting.release()
-        self._say(InputsFound(question.number, b"", "this worker has too many file listing requests: try again later"))
+        self._reply(
+            InputsFound(question.number, b"", "this worker has too many file listing requests: try again later")
+        )
 
     def _answer(self, question: FindInputs) -> None:
         try:
-            with self._room:
+            with self._listing_slots:
                 encoded = msgspec.msgpack.encode(self._list(question.path, is_raw=question.is_raw))
             if len(encoded) > LIST_BYTES_MAX:
                 raise InputError(f"too many files: {shown(question.path)}: name a subset, such as its subdirectories")
-            self._say(InputsFound(question.number, encoded))
+            self._reply(InputsFound(question.number, encoded))
         except (MrcoreError, OSError) as error:
-            self._say(InputsFound(question.number, b"", clipped(str(error), TEXT_MAX)))
+            self._reply(InputsFound(question.number, b"", clipped(str(error), TEXT_MAX)))
         finally:
             self._waiting.release()
 
@@ -104,7 +106,7 @@ class InputLists:
                     "as a file first"
                 )
             files.append(ListedFile(file.path, file.state, "" if is_raw else packing_for_others(file)))
-        files = _as_logs(files)
+        files = _mark_growable(files)
         name = f"input-{hashlib.sha256(msgspec.msgpack.encode(files)).hexdigest()[:32]}"
         list_path = os.path.join(self._folder, name.encode())
         saved = read_sealed(list_path)
@@ -115,7 +117,7 @@ class InputLists:
         return listing
 
 
-def _as_logs(files: list[ListedFile]) -> list[ListedFile]:
+def _mark_growable(files: list[ListedFile]) -> list[ListedFile]:
     """Returns the files with a prefix checksum added to those that may keep growing, as logs do.
 
     These are the newest uncompressed files that end with a newline, or whose last line is known to be still being

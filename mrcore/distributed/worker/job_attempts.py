@@ -6,7 +6,7 @@ import os
 import time
 
 from mrcore.base.ids import AttemptId, FailureClass
-from mrcore.distributed.contained import told
+from mrcore.distributed.contained import describe_exception
 from mrcore.distributed.worker.coordinator_proxy import GENERATION, CoordinatorProxy
 from mrcore.executors.local.local_supply import STOP_S, LocalSupply
 from mrcore.wire import cluster_messages as wire
@@ -46,7 +46,7 @@ class JobAttempts:
         self._pool = pool
         self._disk = disk
         self._listener = listener
-        self._say = send
+        self._send_to_coordinator = send
         self._folder = settings.folder
         self._record = settings.record
         self._proxy = CoordinatorProxy(settings.token, self)
@@ -62,7 +62,7 @@ class JobAttempts:
         """Runs an attempt as soon as a process is free or newly started. All its inputs must already be local."""
         self._progress[start.attempt] = 0
         self._proxy.start(start)
-        self._supply.want(environment, len(self._progress), fresh=False)
+        self._supply.set_requirements(environment, len(self._progress), fresh=False)
         self._guarded(self._supply.start_missing)
 
     def cancel(self, message: wire.CancelAttempt) -> None:
@@ -91,16 +91,16 @@ class JobAttempts:
 
     # ---- process events: see mrcore.distributed.worker.coordinator_proxy.ProxyOwner ---------------------------
 
-    def began(self, worker: str, attempt: AttemptId) -> None:
+    def on_attempt_assigned(self, worker: str, attempt: AttemptId) -> None:
         """Records which process runs an attempt."""
         self._supply.workers[worker].attempts[attempt] = None
 
-    def heard(self, worker: str, message: wire.FromWorker) -> None:
+    def on_process_message(self, worker: str, message: wire.FromWorker) -> None:
         """Handles a message from a process: records its progress, and forwards its reports to the coordinator."""
         slot = self._supply.workers.get(worker)
         if slot is None:
             return
-        slot.heard_ns = time.monotonic_ns()
+        slot.last_message_ns = time.monotonic_ns()
         match message:
             case wire.Register():
                 self._supply.registered()
@@ -109,7 +109,7 @@ class JobAttempts:
                     if running.attempt in self._progress:
                         self._progress[running.attempt] = running.progress_bytes
             case wire.AttemptNoted() | wire.OutputLost():
-                self._say(message)
+                self._send_to_coordinator(message)
             case wire.AttemptFailed() | wire.AttemptFinished():
                 self._end(slot, message)
 
@@ -119,18 +119,18 @@ class JobAttempts:
         slot.stops.pop(message.attempt, None)
         if self._disk is not None:
             reserved_bytes = self._disk.settle(slot.disk_slot)
-            self._disk.give(reserved_bytes - self._bytes_left(message))  # only the output file stays charged
+            self._disk.give(reserved_bytes - self._local_output_bytes(message))  # only the output file stays charged
         self._send_printed(slot.name, message.attempt, message.printed)
         self._report(message)
 
-    def _bytes_left(self, message: wire.AttemptFailed | wire.AttemptFinished) -> int:
+    def _local_output_bytes(self, message: wire.AttemptFailed | wire.AttemptFinished) -> int:
         """Returns the size of an attempt's output, or 0 if it failed or moved the output to the driver's directory."""
         if isinstance(message, wire.AttemptFailed):
             return 0
         is_here = os.path.lexists(os.path.join(self._folder, message.output.encode()))
         return message.output_bytes if is_here else 0
 
-    def broke_off(self, worker: str) -> None:
+    def on_protocol_violation(self, worker: str) -> None:
         """Stops a process that has violated the protocol."""
         self._supply.refuse(worker)
 
@@ -150,7 +150,7 @@ class JobAttempts:
     def _send_printed(self, worker: str, attempt: AttemptId, part: tuple[int, int] | None) -> None:
         """Sends the text that an attempt printed to the coordinator, for the job's history."""
         if attempt in self._progress and (text := self._record.printed(worker, part)):
-            self._say(wire.AttemptNoted(attempt, GENERATION, NoteKind.PRINTED, text))
+            self._send_to_coordinator(wire.AttemptNoted(attempt, GENERATION, NoteKind.PRINTED, text))
 
     def _fail(
         self, attempt: AttemptId, failure: FailureClass, text: str, record: tuple[bytes, int] | None = None
@@ -163,7 +163,7 @@ class JobAttempts:
         """Sends an attempt's outcome to the coordinator, unless one was already sent."""
         if self._progress.pop(message.attempt, None) is not None:
             self._stopping.discard(message.attempt)
-            self._say(message)
+            self._send_to_coordinator(message)
 
     def _guarded(self, work: Callable[[], None]) -> None:
         """Runs ``work``. An error means that no attempt can run here now, so all of this job's attempts fail."""
@@ -171,7 +171,7 @@ class JobAttempts:
             work()
         except Exception as error:  # including bugs, so that other jobs on this thread continue
             for attempt in list(self._progress):
-                self._fail(attempt, FailureClass.LOST_WORKER, told(error))
+                self._fail(attempt, FailureClass.LOST_WORKER, describe_exception(error))
 
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------
 
@@ -185,7 +185,7 @@ class JobAttempts:
         now = time.monotonic()
         if now >= self._next_tick:
             self._next_tick = now + TICK_S
-            self._guarded(lambda: self._supply.look_after(now_ns))
+            self._guarded(lambda: self._supply.check_workers(now_ns))
 
     def leave(self, error: BaseException | None) -> None:
         """Does nothing, because this process is exiting, and its children with it."""

@@ -18,15 +18,15 @@ import msgspec
 from mrcore.base.ids import AttemptId, FailureClass, parse_attempt
 from mrcore.distributed.driver.job_runs import shown_attempt
 from mrcore.distributed.sent_modules import place_modules
-from mrcore.distributed.sent_tasks import name_here, placed, state_here
+from mrcore.distributed.sent_tasks import uploaded_input_name, localize_span, local_input_state
 from mrcore.distributed.worker.attempt_times import AttemptTimes
 from mrcore.distributed.worker.removal import remove_counted
 from mrcore.distributed.worker.waiting_attempt import WaitingAttempt, missing_in
-from mrcore.engine.environment import name_apart, slice_name, traceparent_of
+from mrcore.engine.environment import worker_copy_name, slice_name, traceparent_of
 from mrcore.engine.needs import inputs_of, with_inputs, with_modules
 from mrcore.engine.spec import encode_spec
 from mrcore.errors import InputUnavailableError, MrcoreError, class_name, local_fault
-from mrcore.executors.attempt_runner import class_of, is_local_fault
+from mrcore.executors.attempt_runner import classify_failure, is_local_fault
 from mrcore.executors.local.pool import ProcessEnvironment
 from mrcore.executors.worker_process import environment
 from mrcore.storage.filesystem.files import link_or_copy, writing
@@ -72,7 +72,7 @@ class JobHere:
     ) -> None:
         self.folder = folder
         self._place = place
-        self._say = send
+        self._send_to_coordinator = send
         self._make_attempts = make_attempts
         self._attempts: JobAttempts | None = None  # exists while attempts run, and for IDLE_S afterwards
         self._idle_since = time.monotonic()
@@ -84,7 +84,7 @@ class JobHere:
         self._times: dict[AttemptId, AttemptTimes] = {}  # for every attempt that has not ended
         self._contexts: dict[AttemptId, IndexedStepContext] = {}
         # Local import paths, by context blob and the driver's import path.
-        self._places: dict[tuple[str, tuple[bytes, ...]], tuple[bytes, ...]] = {}
+        self._import_paths: dict[tuple[str, tuple[bytes, ...]], tuple[bytes, ...]] = {}
         self._fetchers: dict[str, Fetcher] = {}  # by step
         self._keys: dict[str, bytes] = {}  # by step
         self._slices: dict[AttemptId, list[InputKey]] = {}  # fetched slices to delete when each attempt ends
@@ -107,7 +107,9 @@ class JobHere:
         self.learn_keys(start.keys)
         name, size = waiting.task.context
         self._place.blobs.pin(os.fsdecode(self.folder), [name])
-        self._place.puller.want(name, size, lambda error: self._go_on(attempt, self._take_context, error))
+        self._place.puller.request_blob(
+            name, size, lambda error: self._advance_attempt(attempt, self._on_context_downloaded, error)
+        )
 
     def learn_keys(self, keys: Sequence[JobKey]) -> None:
         """Stores the keys that authorize fetching the outputs of steps."""
@@ -119,9 +121,9 @@ class JobHere:
         if waiting is not None and waiting.early_inputs is not None:
             waiting.early_inputs += inputs
         elif waiting is not None:
-            self._go_on(attempt, lambda attempt: self._bring(attempt, waiting, inputs))
+            self._advance_attempt(attempt, lambda attempt: self._fetch_inputs(attempt, waiting, inputs))
 
-    def _bring(self, attempt: AttemptId, waiting: WaitingAttempt, inputs: Sequence[InputFile]) -> None:
+    def _fetch_inputs(self, attempt: AttemptId, waiting: WaitingAttempt, inputs: Sequence[InputFile]) -> None:
         """Gives an attempt the needed outputs that are already local, and starts fetching the others."""
         to_fetch: dict[str, list[Input]] = {}
         for file in inputs:
@@ -129,12 +131,12 @@ class JobHere:
             portion = waiting.portion_of(output)
             if portion is None:
                 continue
-            if (local := self._find(output, portion)) is not None:
-                self._give(attempt, local[0], portion, local[1])
+            if (local := self._find_local_output(output, portion)) is not None:
+                self._attach_input(attempt, local[0], portion, local[1])
                 continue
             to_fetch.setdefault(output.job, []).append(input_of(file, *portion))
-            waiting.coming.add(output.task_name)
-            self._times[attempt].want(output.task_name)
+            waiting.in_flight.add(output.task_name)
+            self._times[attempt].record_fetch_start(output.task_name)
         for step, step_inputs in to_fetch.items():
             self._fetcher(step, hedge=waiting.task.hedge, proofs=waiting.start.has_digests).add(step_inputs)
         self._begin_if_ready(attempt)
@@ -157,14 +159,14 @@ class JobHere:
         elif self._attempts is not None and any(running.attempt == attempt for running in self._attempts.running()):
             self._attempts.cancel(message)
         else:
-            self._give_back(remove_output(self._file(str(attempt).encode())))
+            self._release_disk_bytes(remove_output(self._file(str(attempt).encode())))
 
     def running(self) -> list[RunningAttempt]:
         """Returns all attempts that have not ended, with their progress."""
         started = () if self._attempts is None else self._attempts.running()
         return [*(RunningAttempt(attempt, 0) for attempt in self._waiting), *started]
 
-    def rest(self) -> bool:
+    def release_if_idle(self) -> bool:
         """Returns whether the job has been idle for :data:`IDLE_S`, and if so releases its processes to the pool."""
         now = time.monotonic()
         if self.running():
@@ -199,7 +201,9 @@ class JobHere:
 
     # ---- the driver's files ---------------------------------------------------------------------
 
-    def _go_on(self, attempt: AttemptId, work: Callable[[AttemptId], None], error: MrcoreError | None = None) -> None:
+    def _advance_attempt(
+        self, attempt: AttemptId, work: Callable[[AttemptId], None], error: MrcoreError | None = None
+    ) -> None:
         """Runs ``work`` for an attempt if it is still waiting. An error fails only this attempt.
 
         Args:
@@ -211,49 +215,53 @@ class JobHere:
             if attempt in self._waiting:
                 work(attempt)
         except MrcoreError as failure:
-            self._end_waiting(attempt, failure)
+            self._fail_waiting(attempt, failure)
         except Exception as failure:  # the driver's data may be arbitrary
-            self._end_waiting(attempt, MrcoreError(f"{type(failure).__name__}: {failure}"))
+            self._fail_waiting(attempt, MrcoreError(f"{type(failure).__name__}: {failure}"))
 
-    def _take_context(self, attempt: AttemptId) -> None:
+    def _on_context_downloaded(self, attempt: AttemptId) -> None:
         """Decodes an attempt's spec with its step's context, and requests every input that is not local."""
         waiting = self._waiting[attempt]
         context = self._place.contexts.get(waiting.task.context[0])
         self._contexts[attempt] = context
         announced = waiting.take_context(context)
         files = [file for name, file in context.files.items() if waiting.outputs.pop(name, None)]
-        self._bring(attempt, waiting, announced)
+        self._fetch_inputs(attempt, waiting, announced)
         # Each entry is (file name, blob, size). A blob with an empty file name is not linked into the directory.
         needed_blobs = [(file.name, file.blob, file.size) for file in files]
         input_files = [
             context.inputs.get(path) for path in dict.fromkeys(span.path for span in inputs_of(waiting.spec))
         ]
         needed_blobs += [
-            (name_here(file), file.blob, file.size)
+            (uploaded_input_name(file), file.blob, file.size)
             for file in input_files
-            if file and file.blob and not state_here(file)
+            if file and file.blob and not local_input_state(file)
         ]
         needed_blobs += [(b"", module.blob, module.size) for module in context.modules if not module.is_here]
         needed_blobs += [(b"", *context.attachments)] if context.attachments else []
         waiting.blobs += len(needed_blobs)
         self._place.blobs.pin(os.fsdecode(self.folder), [blob for _, blob, _ in needed_blobs])
         for name, blob, size in needed_blobs:
-            on_downloaded = functools.partial(self._take_blob, name=name, blob=blob)
-            self._place.puller.want(blob, size, functools.partial(self._go_on, attempt, on_downloaded))
+            on_downloaded = functools.partial(self._on_blob_downloaded, name=name, blob=blob)
+            self._place.puller.request_blob(
+                blob, size, functools.partial(self._advance_attempt, attempt, on_downloaded)
+            )
         if context.sources and context.sources[0] != self._sources_blob:
             waiting.blobs += 1
             self._place.blobs.pin(os.fsdecode(self.folder), context.sources[:1])
-            on_sources = functools.partial(self._take_sources, attempt, context.sources[0])
-            self._place.puller.want(*context.sources, on_sources)
+            on_sources = functools.partial(self._on_sources_downloaded, attempt, context.sources[0])
+            self._place.puller.request_blob(*context.sources, on_sources)
         # The context counts as a pending blob until any dataset parts that have moved are located.
         remote_references = [file.remote for file in input_files if file and file.remote]
-        finish_context = functools.partial(self._go_on, attempt, functools.partial(self._take_blob, name=b"", blob=""))
+        finish_context = functools.partial(
+            self._advance_attempt, attempt, functools.partial(self._on_blob_downloaded, name=b"", blob="")
+        )
         if self._place.parts is None:
             finish_context()
         else:
             self._place.parts.seek(remote_references, finish_context)
 
-    def _take_sources(self, attempt: AttemptId, blob: str, error: MrcoreError | None) -> None:
+    def _on_sources_downloaded(self, attempt: AttemptId, blob: str, error: MrcoreError | None) -> None:
         """Loads the job's message sources from their memory-only blob, or fails the attempt if that is lost."""
         if data := self._place.blobs.unwritten(blob):
             self._sources = {SOURCES_VARIABLE: os.fsdecode(data_of_unwritten(data))}
@@ -261,19 +269,19 @@ class JobHere:
         else:
             problem = "the coordinator has lost the job's message sources, which it keeps only in memory"
             error = local_fault(InputUnavailableError(f"{problem}: keep the job's program running"))
-        self._go_on(attempt, functools.partial(self._take_blob, name=b"", blob=""), error)
+        self._advance_attempt(attempt, functools.partial(self._on_blob_downloaded, name=b"", blob=""), error)
 
-    def _take_blob(self, attempt: AttemptId, *, name: bytes, blob: str) -> None:
+    def _on_blob_downloaded(self, attempt: AttemptId, *, name: bytes, blob: str) -> None:
         """Links a blob into the job's directory if ``name`` is given, and starts the attempt if it is now ready."""
         if name:
-            _link(self._place.blobs.path(blob), self._file(name_apart(name)))
+            _link(self._place.blobs.path(blob), self._file(worker_copy_name(name)))
         self._waiting[attempt].blobs -= 1
-        self._times[attempt].stage()
+        self._times[attempt].record_staged()
         self._begin_if_ready(attempt)
 
     # ---- outputs of other workers -----------------------------------------------------------------
 
-    def _find(self, output: AttemptId, portion: Portion) -> tuple[AttemptId, bytes] | None:
+    def _find_local_output(self, output: AttemptId, portion: Portion) -> tuple[AttemptId, bytes] | None:
         """Returns the attempt and path of a local output or slice, or None. Any attempt of the task may match."""
         path = self._file(str(output).encode())
         if os.path.lexists(path):
@@ -292,7 +300,7 @@ class JobHere:
             place = self._place
 
             def on_event(event: Fetched | ReportLost | MrcoreError) -> None:
-                place.loop.soon(lambda: self._hear(step, event))
+                place.loop.soon(lambda: self._handle_fetch_event(step, event))
 
             self._fetchers[step] = Fetcher(
                 self.folder,
@@ -315,19 +323,19 @@ class JobHere:
                 "answered first"
             )
 
-    def _hear(self, step: str, event: Fetched | ReportLost | MrcoreError) -> None:
+    def _handle_fetch_event(self, step: str, event: Fetched | ReportLost | MrcoreError) -> None:
         """Handles a fetcher's report of a lost output, a fetched output, or a fatal local error."""
         if isinstance(event, ReportLost):
-            self._say(wire.OutputLost(1, event.input.name, event.reason))
+            self._send_to_coordinator(wire.OutputLost(1, event.input.name, event.reason))
             output = parse_attempt(event.input.name)
             readers = [
                 waiting for waiting in self._waiting.values() if waiting.portion_of(output) == event.input.portion
             ]
             for waiting in readers:
-                waiting.coming.discard(output.task_name)
-                self._times[waiting.start.attempt].miss(output.task_name, event)
+                waiting.in_flight.discard(output.task_name)
+                self._times[waiting.start.attempt].record_fetch_failure(output.task_name, event)
             if readers:
-                self._fetcher(step).insist(event)
+                self._fetcher(step).retry_unreachable(event)
         elif isinstance(event, Fetched):
             output = parse_attempt(event.input.name)
             self._fetched[event.input.key] = step, event
@@ -337,19 +345,19 @@ class JobHere:
             if attempts:  # attempts share one transfer, so count its bytes only once
                 self._times[attempts[0]].fetched_bytes += event.size
             for attempt in attempts:
-                self._go_on(attempt, functools.partial(self._offer, output=output, news=event))
+                self._advance_attempt(attempt, functools.partial(self._on_input_fetched, output=output, news=event))
         else:  # this machine cannot fetch any more: its disk is full, for example
             if (fetcher := self._fetchers.pop(step, None)) is not None:
                 fetcher.close()
             for attempt in list(self._waiting):
-                self._end_waiting(attempt, event)
+                self._fail_waiting(attempt, event)
 
-    def _offer(self, attempt: AttemptId, output: AttemptId, news: Fetched) -> None:
+    def _on_input_fetched(self, attempt: AttemptId, output: AttemptId, news: Fetched) -> None:
         self._times[attempt].get(output.task_name, news)
-        self._give(attempt, output, news.input.portion, news.path)
+        self._attach_input(attempt, output, news.input.portion, news.path)
         self._begin_if_ready(attempt)
 
-    def _give(self, attempt: AttemptId, output: AttemptId, portion: Portion, path: bytes) -> None:
+    def _attach_input(self, attempt: AttemptId, output: AttemptId, portion: Portion, path: bytes) -> None:
         """Attaches a local output to an attempt: as a run to merge, or linked under the name that its spec uses."""
         waiting = self._waiting[attempt]
         if waiting.task.runs == (output.job, output.stage):
@@ -358,7 +366,7 @@ class JobHere:
             if path != self._file(str(output).encode()):
                 self._slices.setdefault(attempt, []).append((output.task_name, *portion))
             return
-        target = self._file(name_apart(waiting.outputs.pop(output.task_name.encode()).name))
+        target = self._file(worker_copy_name(waiting.outputs.pop(output.task_name.encode()).name))
         is_whole = path == self._file(str(output).encode())
         _link(path, target if is_whole else slice_name(target, *portion))
 
@@ -373,17 +381,17 @@ class JobHere:
         try:
             spec = with_inputs(
                 waiting.spec,
-                lambda span: placed(
+                lambda span: localize_span(
                     span, context.inputs.get(span.path), context.host, self.folder, self._place.nearest
                 ),
             )
-            spec = with_modules(spec, lambda import_paths: self._own_places(import_paths, waiting))
+            spec = with_modules(spec, lambda import_paths: self._local_import_paths(import_paths, waiting))
             if context.attachments and context.attachments[0] != self._unpacked:
                 self._variables = environment() | unpack(self._place.blobs.path(context.attachments[0]), self.folder)
                 self._unpacked = context.attachments[0]
             self._variables = self._variables | self._sources
         except MrcoreError as error:
-            self._end_waiting(attempt, error)
+            self._fail_waiting(attempt, error)
             return
         if self._attempts is None:
             self._attempts = self._make_attempts(self._report)
@@ -403,17 +411,17 @@ class JobHere:
         import_paths = None if spec.code is None else spec.code.places or None
         self._attempts.start(start, ProcessEnvironment(self._variables, import_paths))
 
-    def _own_places(self, driver_paths: tuple[bytes, ...], waiting: WaitingAttempt) -> tuple[bytes, ...]:
+    def _local_import_paths(self, driver_paths: tuple[bytes, ...], waiting: WaitingAttempt) -> tuple[bytes, ...]:
         """Returns the import path for the user's functions on this machine."""
         cache_key = waiting.task.context[0], driver_paths
-        if cache_key not in self._places:
+        if cache_key not in self._import_paths:
             modules = self._contexts[waiting.start.attempt].modules
-            self._places[cache_key] = place_modules(self.folder, driver_paths, modules, self._place.blobs.path)
-        return self._places[cache_key]
+            self._import_paths[cache_key] = place_modules(self.folder, driver_paths, modules, self._place.blobs.path)
+        return self._import_paths[cache_key]
 
-    def _end_waiting(self, attempt: AttemptId, error: MrcoreError) -> None:
+    def _fail_waiting(self, attempt: AttemptId, error: MrcoreError) -> None:
         if self._waiting.pop(attempt, None) is not None:
-            self._fail(attempt, class_of(error), error)
+            self._fail(attempt, classify_failure(error), error)
 
     def _fail(self, attempt: AttemptId, failure: FailureClass, error: MrcoreError) -> None:
         text = clipped(str(error), TEXT_MAX)
@@ -430,7 +438,7 @@ class JobHere:
             # A later attempt may share slices.
             still_needed = {key for attempt_keys in self._slices.values() for key in attempt_keys}
             self._remove_slices([key for key in keys if key not in still_needed])
-        self._say(message)
+        self._send_to_coordinator(message)
 
     def _remove_slices(self, keys: Sequence[InputKey]) -> None:
         """Deletes fetched slices, and lets their fetchers download them again if needed."""
@@ -445,7 +453,7 @@ class JobHere:
     def _file(self, name: bytes) -> bytes:
         return os.path.join(self.folder, name)
 
-    def _give_back(self, size: int) -> None:
+    def _release_disk_bytes(self, size: int) -> None:
         if self._place.disk is not None:
             self._place.disk.give(size)
 

@@ -22,7 +22,7 @@ class PrintedLogs(JobRecorder):
 
     def __init__(self, folder: bytes) -> None:
         self._folder = folder
-        self._told: dict[str, int] = {}  # by process, the offset up to which its file has been sent
+        self._sent_offsets: dict[str, int] = {}  # by process, the offset up to which its file has been sent
 
     def log_file(self, worker: str) -> bytes:
         """Returns the path of the file that captures a process's printed text."""
@@ -32,8 +32,8 @@ class PrintedLogs(JobRecorder):
         """Returns the tail of a process's printed text in the byte range ``part``, or else since the last call."""
         path = self.log_file(worker)
         try:
-            start, stop = part or (self._told.get(worker, 0), os.path.getsize(path))
-            self._told[worker] = stop
+            start, stop = part or (self._sent_offsets.get(worker, 0), os.path.getsize(path))
+            self._sent_offsets[worker] = stop
             if stop <= start:
                 return ""
             data = read_piece(path, max(start, stop - TEXT_MAX), min(TEXT_MAX, stop - start))

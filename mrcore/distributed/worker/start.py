@@ -113,17 +113,17 @@ class WorkerService:
         """Whether the worker's thread is running."""
         return self.worker is not None and self.worker.is_alive
 
-    def look(self) -> bool:
+    def poll_worker(self) -> bool:
         """Restarts the worker if it must leave loopback, and returns whether it has been idle for too long."""
         assert self.worker is not None
         public_host = self.worker.public_host
         if public_host and not self._plan.advertise:
             self._note(f"other machines have joined: moving from loopback to {public_host}")
             self.close()
-            self.worker = start_worker(self._plan, self._note_but_first_connection(), public_host)
+            self.worker = start_worker(self._plan, self._log_without_first_connection(), public_host)
         return self._plan.idle_s is not None and self.worker.idle_s >= self._plan.idle_s
 
-    def _note_but_first_connection(self) -> Callable[[str], None]:
+    def _log_without_first_connection(self) -> Callable[[str], None]:
         """Returns a log function that drops the first "connected to" line.
 
         Start scripts count these lines, and this worker already logged one before its restart.

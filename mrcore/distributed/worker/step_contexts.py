@@ -45,12 +45,12 @@ class StepContextCache:
 
     def __init__(self, blobs: BlobStore) -> None:
         self._blobs = blobs
-        self._known: dict[str, IndexedStepContext] = {}
+        self._cache: dict[str, IndexedStepContext] = {}
 
     def get(self, name: str) -> IndexedStepContext:
         """Returns the context in a downloaded blob. Raises msgspec.DecodeError if the blob is not a context."""
-        context = self._known.pop(name, None) or IndexedStepContext(decode_context(self._blobs.read(name)))
-        self._known[name] = context
-        if len(self._known) > CONTEXTS_MAX:
-            del self._known[next(iter(self._known))]
+        context = self._cache.pop(name, None) or IndexedStepContext(decode_context(self._blobs.read(name)))
+        self._cache[name] = context
+        if len(self._cache) > CONTEXTS_MAX:
+            del self._cache[next(iter(self._cache))]
         return context

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from mrcore.transfer.transfer_counts import TransferCounts
 
 
-class ToldCounts:
+class HeartbeatCounts:
     """Computes the counters and the disk usage for a worker's heartbeats.
 
     Args:
@@ -25,14 +25,14 @@ class ToldCounts:
     def __init__(self, counts: TransferCounts, disk: DiskBudget) -> None:
         self._counts = counts
         self._disk = disk
-        self._told: dict[str, int] = {}
-        self._before: dict[str, int] = {}  # the totals that earlier generations reported
+        self._reported_totals: dict[str, int] = {}
+        self._baseline: dict[str, int] = {}  # the totals that earlier generations reported
 
-    def tell(self, *, anew: bool) -> tuple[dict[str, int], tuple[int, int]]:
+    def for_heartbeat(self, *, anew: bool) -> tuple[dict[str, int], tuple[int, int]]:
         """Returns the counters and the (used, free) disk bytes for a heartbeat. ``anew`` starts a new generation."""
-        self._before = self._told if anew else self._before
-        self._told = self._counts.totals()
-        counts = {name: total - self._before.get(name, 0) for name, total in self._told.items()}
+        self._baseline = self._reported_totals if anew else self._baseline
+        self._reported_totals = self._counts.totals()
+        counts = {name: total - self._baseline.get(name, 0) for name, total in self._reported_totals.items()}
         used_bytes = max(0, self._disk.held)
         limit = self._disk.limit
         try:

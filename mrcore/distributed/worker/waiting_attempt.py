@@ -41,7 +41,7 @@ class WaitingAttempt:
         blobs: the number of blobs that the attempt is waiting for.
         outputs: the outputs of earlier steps that it is waiting for, by name.
         runs: the map outputs to merge that have arrived, by task name.
-        coming: the names of the tasks whose outputs are being fetched.
+        in_flight: the names of the tasks whose outputs are being fetched.
     """
 
     def __init__(self, start: wire.StartAttempt) -> None:
@@ -52,7 +52,7 @@ class WaitingAttempt:
         self.blobs = 1  # the context
         self.outputs: dict[bytes, Need] = {}
         self.runs: dict[str, InputFile] = {}
-        self.coming: set[str] = set()
+        self.in_flight: set[str] = set()
 
     def take_context(self, context: IndexedStepContext) -> list[InputFile]:
         """Decodes the spec and determines the needed inputs. Returns the outputs that were announced so far."""
@@ -72,13 +72,13 @@ class WaitingAttempt:
         missing: dict[tuple[str, int], list[int]] = {}
         for name in self.outputs:
             output = parse_attempt(f"{name.decode()}.0")
-            if output.task_name not in self.coming:
+            if output.task_name not in self.in_flight:
                 missing.setdefault((output.job, output.stage), []).append(output.task)
         if self.early_inputs is None and self.task.runs is not None:
             step, stage = self.task.runs
             names = [(number, task_name(step, stage, number)) for number in range(self.task.run_count)]
             missing.setdefault((step, stage), []).extend(
-                [number for number, name in names if name not in self.runs and name not in self.coming]
+                [number for number, name in names if name not in self.runs and name not in self.in_flight]
             )
         return {stage_key: tasks for stage_key, tasks in missing.items() if tasks}
 

@@ -27,7 +27,7 @@ import msgspec
 from mrcore.base.ids import AttemptId, job_of_step, parse_attempt
 from mrcore.distributed.blob_puller import BlobPuller
 from mrcore.distributed.builds import own_build
-from mrcore.distributed.contained import told
+from mrcore.distributed.contained import describe_exception
 from mrcore.distributed.datasets.part_agent import PartAgent
 from mrcore.distributed.members.node import Self
 from mrcore.distributed.members.worker_member import WorkerMember
@@ -42,9 +42,9 @@ from mrcore.distributed.worker.place import Place
 from mrcore.distributed.worker.printed import PrintedLogs
 from mrcore.distributed.worker.removal import Removal
 from mrcore.distributed.worker.step_contexts import StepContextCache
-from mrcore.distributed.worker.told_counts import ToldCounts
+from mrcore.distributed.worker.told_counts import HeartbeatCounts
 from mrcore.errors import MrcoreError, class_name, shown
-from mrcore.executors.attempt_runner import class_of
+from mrcore.executors.attempt_runner import classify_failure
 from mrcore.executors.job_events import Watcher
 from mrcore.executors.local.pool import worker_pool
 from mrcore.executors.local.worker_slot import WorkerSettings
@@ -74,8 +74,8 @@ if TYPE_CHECKING:
     from mrcore.wire.dataset_messages import DatasetNews
 
 BLOB_BYTES_MAX = 10 << 30
-LOOK_S = 0.5
-AGAIN_S = 600.0
+HOUSEKEEPING_INTERVAL_S = 0.5
+ERROR_LOG_INTERVAL_S = 600.0
 """The minimum time between two log lines for the same connection error."""
 
 
@@ -165,7 +165,7 @@ class Worker:
             options.addresses,
             server,
             self._disk,
-            lambda news: self.soon(lambda: self._say_parts(news)),
+            lambda news: self.soon(lambda: self._report_dataset_parts(news)),
             options.note,
             options.scrub_s,
         )
@@ -179,23 +179,25 @@ class Worker:
             self,
             tls,
             options.note,
-            self._parts.nearer,
+            self._parts.prefer_local_replica,
             None if self._members is None else self._members.parts,
             server.counts,
         )
-        self._copies = OutputCopies(os.path.join(options.folder, b"copies"), self._place, self._folder, self._take_copy)
+        self._copies = OutputCopies(
+            os.path.join(options.folder, b"copies"), self._place, self._folder, self._register_copy
+        )
         for name in os.listdir(self._jobs_folder):
-            self._find_held(name)
-            self._clear(os.fsdecode(name))
+            self._recover_outputs(name)
+            self._remove_job_if_unused(os.fsdecode(name))
         self._inputs = InputLists(
             os.path.join(options.folder, b"inputs"),
             options.addresses,
             server,
             lambda reply: self.soon(lambda: self._link.say(reply)),
         )
-        counts = ToldCounts(server.counts, self._disk)
+        counts = HeartbeatCounts(server.counts, self._disk)
         facts = Facts(self.name, options.slots, options.memory_bytes, host, options.addresses, own_build(), counts)
-        self._next_look = 0.0
+        self._next_housekeeping_at = 0.0
         self._errors: dict[str, float] = {}  # when each error was last logged, since the connection last worked
         self._link = make_link(self._pool.loop, facts, self)
 
@@ -203,7 +205,7 @@ class Worker:
     def _jobs_folder(self) -> bytes:
         return os.path.join(self._options.folder, b"jobs")
 
-    def _find_held(self, job: bytes) -> None:
+    def _recover_outputs(self, job: bytes) -> None:
         """Registers the outputs that an earlier process left in a job's directory, and removes all other files."""
         folder = os.path.join(self._jobs_folder, job)
         for name in os.listdir(folder):
@@ -222,7 +224,7 @@ class Worker:
         self._disk.give(-file.size_bytes)
         self._held.add(file)
 
-    def _take_copy(self, file: HeldFile) -> None:
+    def _register_copy(self, file: HeldFile) -> None:
         """Registers a copied output and requests an early heartbeat, because readers may be waiting for it."""
         self._held.add(file)
         self._link.beat_soon()
@@ -239,18 +241,18 @@ class Worker:
         With ``anew``, a new generation begins, so all files and dataset parts are reported again.
         """
         if anew:
-            self._parts.tell_all()
-        return self._held.untold(anew=anew)
+            self._parts.report_all_parts()
+        return self._held.take_unreported(anew=anew)
 
     def take(self, message: object) -> None:
         """Handles a message from the coordinator, logging any error."""
-        self._try(lambda: self._take(message))
+        self._call_logging_errors(lambda: self._dispatch_message(message))
 
     def soon(self, call: Callable[[], None]) -> None:
         """Schedules a call on the event loop's thread, logging any error. Thread-safe."""
-        self._pool.loop.soon(lambda: self._try(call))
+        self._pool.loop.soon(lambda: self._call_logging_errors(call))
 
-    def _try(self, call: Callable[[], None]) -> None:
+    def _call_logging_errors(self, call: Callable[[], None]) -> None:
         """Runs a call and logs any exception, because an exception that reaches the event loop would end all jobs.
 
         The failed work is not lost: the coordinator notices that an attempt is missing and reassigns it.
@@ -258,9 +260,9 @@ class Worker:
         try:
             call()
         except Exception as error:
-            self._options.note(f"an operation failed: {clipped(told(error), TEXT_MAX)}")
+            self._options.note(f"an operation failed: {clipped(describe_exception(error), TEXT_MAX)}")
 
-    def _take(self, message: object) -> None:
+    def _dispatch_message(self, message: object) -> None:
         """Passes a message from the coordinator to the component that handles it."""
         match message:
             case wire.StartAttempt():
@@ -275,19 +277,19 @@ class Worker:
                     self._server.serve(key.job, key.key, self._folder(key.job))
             case wire.CopyOutput():
                 self._server.serve(message.key.job, message.key.key, self._folder(message.key.job))
-                self._copies.make(message)
+                self._copies.replicate_output(message)
             case wire.ForgetJob():
-                self._forget(message.job)
+                self._forget_step(message.job)
             case FindInputs():
                 self._inputs.find(message)
             case BlobPiece():
-                self.puller.take(message)
+                self.puller.receive_piece(message)
             case MemberKeys() if self._members is not None:
                 self._members.node.learn_keys(message.keys)
             case TakeParts() | LinkPart() | CopyPart() | DropParts():
                 if self._members is not None and isinstance(message, DropParts):
                     self._members.parts.forget(message)
-                self._parts.take(message)
+                self._parts.handle_order(message)
 
     def _start(self, message: wire.StartAttempt) -> None:
         """Starts an attempt, or reports it as failed if its job's directory cannot be set up."""
@@ -302,13 +304,13 @@ class Worker:
         except MrcoreError as error:
             kind = class_name(error)
             text = clipped(str(error), TEXT_MAX)
-            self._say(wire.AttemptFailed(attempt, 1, class_of(error), kind, text))
+            self._report_to_coordinator(wire.AttemptFailed(attempt, 1, classify_failure(error), kind, text))
 
     def lose_lease(self) -> None:
         """Aborts all attempts, but keeps their finished outputs."""
         for name, job in list(self._jobs.items()):
             job.close()
-            self._clear(name)
+            self._remove_job_if_unused(name)
         self._jobs.clear()
 
     def link_changed(self, text: str, error: MrcoreError | None) -> None:
@@ -318,7 +320,7 @@ class Worker:
             self._errors.clear()
             self._options.note(text)
             self.puller.restart()
-        elif now - self._errors.get(text, -math.inf) >= AGAIN_S:
+        elif now - self._errors.get(text, -math.inf) >= ERROR_LOG_INTERVAL_S:
             self._errors[text] = now
             self._options.note(f"{text} (this worker keeps retrying)")
 
@@ -341,16 +343,16 @@ class Worker:
             def create_attempts(send: Callable[[wire.FromWorker], None]) -> JobAttempts:
                 return JobAttempts(self._pool, settings, self._disk, listen(folder), send)
 
-            self._jobs[name] = JobHere(folder, self._place, create_attempts, self._say)
+            self._jobs[name] = JobHere(folder, self._place, create_attempts, self._report_to_coordinator)
         return self._jobs[name]
 
-    def _say(self, message: wire.FromWorker) -> None:
+    def _report_to_coordinator(self, message: wire.FromWorker) -> None:
         """Sends a message about an attempt to the coordinator.
 
         A finished attempt's output is registered first. For a failed attempt, the traceback is rewritten to use the
         driver's paths, and a disk-full error gets the host, the directory and a remedy.
         """
-        if isinstance(message, wire.AttemptFinished) and os.path.lexists(self._path_of(message)):
+        if isinstance(message, wire.AttemptFinished) and os.path.lexists(self._output_path(message)):
             self._held.add(HeldFile(message.output, message.output_bytes, message.output_check))
         if isinstance(message, wire.AttemptFailed) and message.user_traceback:
             message = msgspec.structs.replace(message, user_traceback=as_on_driver(message.user_traceback))
@@ -363,16 +365,16 @@ class Worker:
             message = msgspec.structs.replace(message, text=f"{NO_SPACE} on {location}: {remedy}")
         self._link.say(message)
 
-    def _say_parts(self, news: DatasetNews) -> None:
+    def _report_dataset_parts(self, news: DatasetNews) -> None:
         """Reports changes of dataset parts to the membership layer and to the coordinator."""
         if self._members is not None:
-            self._members.parts.hear(news)
+            self._members.parts.record_report(news)
         self._link.say(news)
 
-    def _path_of(self, message: wire.AttemptFinished) -> bytes:
+    def _output_path(self, message: wire.AttemptFinished) -> bytes:
         return os.path.join(self._jobs_folder, job_of_step(message.attempt.job).encode(), message.output.encode())
 
-    def _forget(self, step: str) -> None:
+    def _forget_step(self, step: str) -> None:
         """Stops serving a step's outputs and starts deleting its files in the background."""
         self._server.forget(step)
         self._copies.forget(step)
@@ -380,9 +382,9 @@ class Worker:
         name = job_of_step(step)
         if name in self._jobs:
             self._jobs[name].forget(step)
-        self._removal.begin(name, self._folder(step), f"{step}.".encode(), lambda: self._clear(name))
+        self._removal.begin(name, self._folder(step), f"{step}.".encode(), lambda: self._remove_job_if_unused(name))
 
-    def _clear(self, name: str) -> None:
+    def _remove_job_if_unused(self, name: str) -> None:
         """Removes a job's directory, unless the job has running attempts or outputs on this worker."""
         job = self._jobs.get(name)
         is_needed = self._held.has(name) or (job is not None and job.running())
@@ -397,32 +399,32 @@ class Worker:
     @property
     def timeout_s(self) -> float:
         """The interval between housekeeping passes, in seconds."""
-        return LOOK_S
+        return HOUSEKEEPING_INTERVAL_S
 
     def work(self, now_ns: int) -> None:
         """Does periodic housekeeping: releases the processes of idle jobs and removes unused files."""
         now = time.monotonic()
-        if now >= self._next_look:
-            self._next_look = now + LOOK_S
+        if now >= self._next_housekeeping_at:
+            self._next_housekeeping_at = now + HOUSEKEEPING_INTERVAL_S
             if self.is_awaited():
                 self._needed_at = now
-            self._try(self._copies.rest)
-            self._parts.rest()
+            self._call_logging_errors(self._copies.close_idle_fetchers)
+            self._parts.run_housekeeping()
             if self._members is not None:
                 members = self._members
                 jobs = list(self._jobs.values())
-                self._try(lambda: members.look_after(jobs, has_coordinator=self._link.is_up))
+                self._call_logging_errors(lambda: members.publish_and_seek(jobs, has_coordinator=self._link.is_up))
             for name, job in list(self._jobs.items()):
-                self._try(lambda name=name, job=job: self._rest(name, job))  # type: ignore[misc]
+                self._call_logging_errors(lambda name=name, job=job: self._release_job_if_idle(name, job))  # type: ignore[misc]
             dataset_bytes = self._parts.held_bytes
             if not self._jobs and not self._held and not self._removal.is_busy() and dataset_bytes is not None:
                 # Release bytes reserved by killed processes.
                 self._disk.give(self._disk.held - self.blobs.held - dataset_bytes)
 
-    def _rest(self, name: str, job: JobHere) -> None:
+    def _release_job_if_idle(self, name: str, job: JobHere) -> None:
         """Releases an idle job's processes, and removes its directory if it holds no outputs."""
-        if job.rest():
-            self._clear(name)
+        if job.release_if_idle():
+            self._remove_job_if_unused(name)
 
     def leave(self, error: BaseException | None) -> None:
         """Logs the error that ended the event loop's thread, if any. The process then exits."""
@@ -458,11 +460,11 @@ class Worker:
         self._removal.close()
         self.lose_lease()
         for name in os.listdir(self._jobs_folder):
-            self._clear(os.fsdecode(name))
+            self._remove_job_if_unused(os.fsdecode(name))
         self._copies.close()
         self._parts.close()
         if self._members is not None:
-            self._try(self._members.close)
+            self._call_logging_errors(self._members.close)
         self._link.close("the worker was stopped")
         self.puller.close()
         self._server.close()

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     State = tuple[int, int, tuple[int, ...], tuple[int, ...], bool]
 
-_AT_ONCE = 4096  # values converted to integers per batch
+_BATCH_VALUES = 4096  # values converted to integers per batch
 _ROOT_BITS = 128  # precision of a square root before it is rounded to a float
 
 
@@ -78,7 +78,7 @@ class Moments(Folded, ColumnAggregate):
         """Returns a list with the single state that summarizes ``values``."""
         state = self.zero()
         remaining = iter(values)
-        while batch := list(itertools.islice(remaining, _AT_ONCE)):
+        while batch := list(itertools.islice(remaining, _BATCH_VALUES)):
             state = self.merge(state, self._state_of(batch))
         return [state]
 
@@ -110,7 +110,7 @@ class Moments(Folded, ColumnAggregate):
         return f"mr.{self._title}({'' if self.column is None else repr(self.column)})"
 
 
-def spread(count: int, sums: Sequence[int], product: int) -> int:
+def scaled_covariance(count: int, sums: Sequence[int], product: int) -> int:
     """Returns ``n Sxy - Sx Sy``, which is ``n**2`` times the covariance."""
     return count * product - sums[0] * sums[-1]
 
@@ -136,7 +136,9 @@ class Var(Moments):
         if count < 2:
             return None
         return (
-            self._rounded(spread(count, sums, squares), count * (count - 1) * denominator**2) if is_finite else math.nan
+            self._rounded(scaled_covariance(count, sums, squares), count * (count - 1) * denominator**2)
+            if is_finite
+            else math.nan
         )
 
     _rounded = staticmethod(nearest)
@@ -182,10 +184,10 @@ class Corr(Moments):
         count, _, (x, y), (xx, xy, yy), is_finite = state
         if count >= 2 and not is_finite:
             return math.nan
-        variance_product = spread(count, (x,), xx) * spread(count, (y,), yy)
+        variance_product = scaled_covariance(count, (x,), xx) * scaled_covariance(count, (y,), yy)
         if not variance_product:
             return None
-        covariance = spread(count, (x, y), xy)
+        covariance = scaled_covariance(count, (x, y), xy)
         magnitude = nearest_root(covariance * covariance, variance_product)
         return -magnitude if covariance < 0 else magnitude
 

@@ -108,17 +108,17 @@ class Quantile(Several, ColumnAggregate):
 
     def fold(self, values: Iterable[Any], /) -> list[Any]:
         """Returns all values or, with ``approx``, a histogram of ``(bucket, count)`` pairs."""
-        return _counted((bucket_of(value), 1) for value in values) if self.approx else list(values)
+        return _merge_buckets((bucket_of(value), 1) for value in values) if self.approx else list(values)
 
     def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
         """Returns the two states merged: their values concatenated, or their histograms added."""
-        return _counted([*state, *later]) if self.approx else [*state, *later]
+        return _merge_buckets([*state, *later]) if self.approx else [*state, *later]
 
     def result(self, stored: Iterable[Any], /) -> Any:
         """Returns the quantile of the stored values, or None if there are none."""
         fraction = fraction_of(self.quantile)
         if self.approx:
-            return _value_at(fraction, _counted(stored))
+            return _value_at(fraction, _merge_buckets(stored))
         values = sorted(stored, key=rank)
         if not values:
             return None
@@ -128,7 +128,9 @@ class Quantile(Several, ColumnAggregate):
             return plain(values[max(0, math.ceil(fraction * len(values)) - 1)])
         position = fraction * (len(values) - 1)
         lower_index = math.floor(position)
-        return between(values[lower_index], values[min(lower_index + 1, len(values) - 1)], position - lower_index)
+        return interpolate_exactly(
+            values[lower_index], values[min(lower_index + 1, len(values) - 1)], position - lower_index
+        )
 
     def __repr__(self) -> str:
         column = "" if self.column is None else f"{self.column!r}, "
@@ -140,7 +142,7 @@ class Quantile(Several, ColumnAggregate):
         return f"mr.Quantile({column}{self.quantile}{options})"
 
 
-def between(a: Any, b: Any, fraction: Fraction) -> float:
+def interpolate_exactly(a: Any, b: Any, fraction: Fraction) -> float:
     """Returns the float nearest to ``a + (b - a) * fraction``.
 
     If ``a`` or ``b`` is not finite, the result is their sum, so an infinity dominates any finite number.
@@ -187,7 +189,7 @@ def bucket_of(value: Any) -> float:
     return scaled - (scaled - number) + 0.0  # adding 0.0 turns -0.0 into 0.0
 
 
-def _counted(buckets: Iterable[tuple[float, int]]) -> list[tuple[float, int]]:
+def _merge_buckets(buckets: Iterable[tuple[float, int]]) -> list[tuple[float, int]]:
     """Returns a sorted histogram in which the counts of equal buckets are summed."""
     counts: dict[float, int] = {}
     for bucket, count in buckets:
@@ -223,18 +225,18 @@ class Distinct(Several, ColumnAggregate):
     def fold(self, values: Iterable[Any], /) -> list[Any]:
         """Returns the distinct values or, with ``approx``, a list with one packed HyperLogLog sketch."""
         if self.approx:
-            return [_packed(_ranks_of(values))]
+            return [_pack_sketch(_ranks_of(values))]
         return list(dict.fromkeys([value if value == value else math.nan for value in values]))
 
     def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
         """Returns the union of two states."""
         if self.approx:
-            return [_packed(_merged([*state, *later]))] if state or later else []
+            return [_pack_sketch(_merge_sketches([*state, *later]))] if state or later else []
         return self.fold([*state, *later])
 
     def result(self, stored: Iterable[Any], /) -> int:
         """Returns the exact or estimated number of distinct values."""
-        return _estimate(_merged(stored)) if self.approx else len(self.fold(stored))
+        return _estimate(_merge_sketches(stored)) if self.approx else len(self.fold(stored))
 
     def __repr__(self) -> str:
         arguments = [] if self.column is None else [repr(self.column)]
@@ -269,12 +271,12 @@ def _ranks_of(values: Iterable[Any]) -> dict[int, int]:
     return ranks
 
 
-def _packed(ranks: dict[int, int]) -> bytes:
+def _pack_sketch(ranks: dict[int, int]) -> bytes:
     """Serializes a sparse sketch. Each register takes 3 bytes: its big-endian index, then its rank."""
     return b"".join([register.to_bytes(2, "big") + bytes((ranks[register],)) for register in sorted(ranks)])
 
 
-def _merged(stored: Iterable[bytes]) -> dict[int, int]:
+def _merge_sketches(stored: Iterable[bytes]) -> dict[int, int]:
     """Returns the union of packed HyperLogLog sketches: the maximum rank of each register."""
     ranks: dict[int, int] = {}
     for state in stored:

@@ -52,7 +52,9 @@ LIMBS = 5
 
 _KEY_SIGN = 1 << 8 * WIDE_BYTES - 1
 _DURATION = Layout("duration", 8, unit="us")
-_MAKE_LISTS = tuple([f"list.{name}" for name in ("slice", "padded_slice", "cast", "reverse", "sort", "unique")])
+_LIST_RETURNING_OPERATIONS = tuple(
+    [f"list.{name}" for name in ("slice", "padded_slice", "cast", "reverse", "sort", "unique")]
+)
 _WIDE_KERNELS = {
     "equal": "equal", "less": "less", "wide_add": "add", "wide_subtract": "subtract", "wide_multiply": "multiply",
 }  # fmt: skip
@@ -92,7 +94,7 @@ def result_type(call: Call, argument_types: Sequence[str], logical: str) -> str:
         return nested_type(layout.children[layout.names.index(key)]) if key in layout.names else ""
     if layout.kind == "list" and call.operation == "list.get":
         return nested_type(layout.children[0])
-    if layout.kind == "list" and call.operation in _MAKE_LISTS:
+    if layout.kind == "list" and call.operation in _LIST_RETURNING_OPERATIONS:
         element_type = _option(call, -1)
         return argument_types[0] if element_type in ("json", *WIDE_TYPES) else nested_type(list_layout(element_type))
     return ""
@@ -121,17 +123,19 @@ def kernel_of(call: Call, types: Sequence[str]) -> Function | str:
     name = call.operation
     *argument_types, result = types
     if name.startswith("cells."):
-        return _own_kernel(call, types)
+        return _cells_kernel(call, types)
     if name in ("is_null", "choose") or (name in ("equal", "less") and logical_type(argument_types[0]) == "uuid"):
         return f"{name} binary"
     if name in expressions.PARSES and argument_types[0] == JSON_TEXT:
         return f"{name} json"
     if name == "list.if_present":
-        return CellFunction("same", types, _in_python(call))
+        return CellFunction("same", types, _python_fallback(call))
     if name.startswith("list.") and (function := _list_kernel(call, types)) is not None:
         return function
     takes_nulls = name not in expressions.PARSES and expressions.OPERATIONS[name].takes_nulls
-    return CellFunction(_wide_kernel(name, argument_types, result), types, _in_python(call), takes_nulls=takes_nulls)
+    return CellFunction(
+        _wide_kernel(name, argument_types, result), types, _python_fallback(call), takes_nulls=takes_nulls
+    )
 
 
 def may_fail(call: Expression) -> bool:
@@ -139,7 +143,7 @@ def may_fail(call: Expression) -> bool:
     return not isinstance(call, Call) or call.operation not in _NEVER_FAIL
 
 
-def _in_python(call: Call) -> Callable[..., Any]:
+def _python_fallback(call: Call) -> Callable[..., Any]:
     """Returns a Python function that evaluates a call from its argument values, for the kernels to fall back to.
 
     The text of the call is removed from error messages, because the caller prepends it again.
@@ -204,20 +208,22 @@ def _wide_kernel(name: str, argument_types: Sequence[str], result: str) -> str:
     return _WIDE_KERNELS.get(name, "python") if all(map(_is_exact, argument_types)) else "python"
 
 
-def _own_kernel(call: Call, types: Sequence[str]) -> Function:
+def _cells_kernel(call: Call, types: Sequence[str]) -> Function:
     """Returns the kernel for one of the ``cells.*`` operations."""
     name = call.operation.partition(".")[2]
     input_type = types[0]
     is_number = _is_exact(input_type) if name == "to_bytes" else _is_exact(types[-1])
     if name == "text":
         kernel = _text_kernel(input_type, _option(call, 1))
-        return CellFunction(kernel, types, _in_python(call), number=_option(call, 1) != "field")
+        return CellFunction(kernel, types, _python_fallback(call), number=_option(call, 1) != "field")
     if name == "limb":
-        return CellFunction("limb", types, _in_python(call), number=_option(call, 1))
+        return CellFunction("limb", types, _python_fallback(call), number=_option(call, 1))
     if name in ("member", "of_members"):
-        return CellFunction(name, types, _in_python(call))
+        return CellFunction(name, types, _python_fallback(call))
     kernels = {"to_bytes": "key" if is_number else "same", "from_bytes": "of_key" if is_number else "same"}
-    return CellFunction("same" if call.operation == ON_CELLS else kernels.get(name, name), types, _in_python(call))
+    return CellFunction(
+        "same" if call.operation == ON_CELLS else kernels.get(name, name), types, _python_fallback(call)
+    )
 
 
 def _text_kernel(kind: str, style: str) -> str:

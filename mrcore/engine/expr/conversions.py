@@ -61,7 +61,7 @@ def unmatched_lines(step: str) -> Kind:
     return Kind("lines_not_matched", f"lines that do not match {step} are dropped")
 
 
-def is_of_times(kind: Kind, name: str) -> bool:
+def is_time_parse_failure(kind: Kind, name: str) -> bool:
     """Whether a warning category is about values of column ``name`` that do not parse as dates or times."""
     return kind.what.startswith(f"values of {name if name.isidentifier() else repr(name)} that {_NO_TIMES}")
 

@@ -39,7 +39,7 @@ _TRUNCATED = Kind(
     "times_cut", "nanoseconds of durations are truncated", "nanoseconds are kept only when a column is copied unchanged"
 )
 _ISO = {"iso": "%F %T%.6f", "iso:strict": "%FT%T%.6f"}
-_WANTED = {
+_TYPE_HINTS = {
     "time": "it takes dates and timestamps: mr.from_epoch() makes them of numbers, and str.to_datetime() of text",
     "text": "it takes text: convert the value with cast(str)",
     "number": "it takes numbers: convert the value with cast(int)",
@@ -154,7 +154,7 @@ def _to_utc(input_type: str, zone: str, ambiguous: str, non_existent: str) -> _R
     )
 
 
-def _converted(takes: str, kind: str) -> str:
+def _coerced_type(takes: str, kind: str) -> str:
     """Returns the type to which an operation that ``takes`` a class of types coerces ``kind``, or "" if it cannot."""
     if takes == "time" and kind in TIMES:
         return kind
@@ -171,11 +171,11 @@ def _operation(name: str, takes: str, options: int, recipe_of: Callable[..., _Re
     """Builds a ``dt`` operation, with its type rule, Python implementation and kernel binding.
 
     Args:
-        takes: the class of input types: ``timestamp``, or a key of :data:`_WANTED`.
+        takes: the class of input types: ``timestamp``, or a key of :data:`_TYPE_HINTS`.
         options: the number of literal options.
         recipe_of: returns the kernel parameters, given the input type and the options.
     """
-    type_hint = _WANTED.get(takes, _WANTED["time"])
+    type_hint = _TYPE_HINTS.get(takes, _TYPE_HINTS["time"])
 
     def function(input_type: str, *values: Any) -> TimeFunction:
         recipe = recipe_of(input_type, *values)
@@ -199,10 +199,10 @@ def _operation(name: str, takes: str, options: int, recipe_of: Callable[..., _Re
         if takes == "difference" and kind == "json":  # a Parquet or Arrow duration
             value = Call("dt.seconds", (value,))
             kind = "float"
-        input_type = "timestamp" if is_null or is_already_parsed else _converted(takes, kind)
+        input_type = "timestamp" if is_null or is_already_parsed else _coerced_type(takes, kind)
         if not input_type:
             raise mistyped(call, f"not defined for {kind}: {type_hint}")
-        result_type = recipe_of(input_type, *_values_of(call)).gives
+        result_type = recipe_of(input_type, *_option_values(call)).gives
         if is_null:
             return Lit(None), result_type
         if is_already_parsed:
@@ -220,28 +220,28 @@ def _operation(name: str, takes: str, options: int, recipe_of: Callable[..., _Re
     def compute(value: Any, *values: Any) -> Any:
         kind = _TYPES.get(type(value))
         if kind is None or getattr(value, "tzinfo", None) or getattr(value, "fold", 0):
-            kind = _TYPES.get(type(value := _plain(value)), type(value).__name__)
+            kind = _TYPES.get(type(value := _to_column_value(value)), type(value).__name__)
         if takes == "text" and kind in TIMES:
             return expressions.OPERATIONS[f"to_{recipe_of(kind, *values).gives}"].compute(value)
-        if not (input_type := _converted(takes, kind)):
+        if not (input_type := _coerced_type(takes, kind)):
             raise UsageError(f"dt.{name}: not defined for {value!r:.{SHOWN_MAX}}: {type_hint}")
         if input_type != kind:
             value = str(value) if input_type == "string" else expressions.OPERATIONS["to_timestamp"].compute(value)
         return None if value is None else cached_kernel(input_type, *values).of(value)
 
     def bind(call: Call, types: Sequence[str]) -> TimeFunction:
-        return function(types[0], *_values_of(call))
+        return function(types[0], *_option_values(call))
 
     types = ("number" if takes == "number" else "any", *["any"] * options)
     return Operation(types, "any", compute, options=options, may_fail=name not in PARTS, typed=typed, bind=bind)
 
 
-def _values_of(call: Call) -> list[Any]:
+def _option_values(call: Call) -> list[Any]:
     """Returns the values of the literal options that follow a call's first argument."""
     return [argument.object for argument in call.arguments[1:] if isinstance(argument, Lit)]
 
 
-def _plain(value: Any) -> Any:
+def _to_column_value(value: Any) -> Any:
     """Normalizes a value from a user function: a datetime to naive UTC, a timedelta or decimal to a float."""
     if isinstance(value, datetime.datetime):
         value = value.astimezone(datetime.UTC) if value.tzinfo else value
@@ -278,7 +278,7 @@ def _typed_in_zone(call: Call, typed_arguments: Sequence[tuple[Expression, str]]
     """Types ``dt.in_zone`` as a conversion to timestamp. The zone is dropped: it is part of the logical type."""
     times, kind = typed_arguments[0]
     if kind not in ("null", "string", *TIMES):
-        raise mistyped(call, f"not defined for {kind}: {_WANTED['time']}")
+        raise mistyped(call, f"not defined for {kind}: {_TYPE_HINTS['time']}")
     return (
         typed_arguments[0] if kind == "timestamp" else typed_call(Call("to_timestamp", (times,)), typed_arguments[:1])
     )
@@ -322,7 +322,7 @@ OPERATIONS |= {
     "in_zone": Operation(
         ("any", "any"),
         "timestamp",
-        lambda time, _: expressions.OPERATIONS["to_timestamp"].compute(_plain(time)),
+        lambda time, _: expressions.OPERATIONS["to_timestamp"].compute(_to_column_value(time)),
         options=1,
         typed=_typed_in_zone,
     ),

@@ -40,10 +40,10 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
 CONCAT = "str.concat"  # the operation that + on strings is rewritten to
-_WHOLE = frozenset(("int", "bool"))
+_INT_AND_BOOL = frozenset(("int", "bool"))
 # Arguments for parameters of these classes are converted to one common type.
-_ALIKE = ("same", "number")
-_PLAIN: dict[type, str] = {bool: "bool", int: "int", float: "float", str: "string"}
+_UNIFIED_PARAMETERS = ("same", "number")
+_PRIMITIVE_TYPES: dict[type, str] = {bool: "bool", int: "int", float: "float", str: "string"}
 _SMALL_BYTES = 2048  # expressions with a larger encoding go to a cache with few entries
 _DAY = 86_400_000_000  # microseconds
 
@@ -77,7 +77,7 @@ def _typed(expression: Expression, types: Mapping[str, str]) -> tuple[Expression
     try:
         encoded = msgspec.msgpack.encode(expression)
     except (UnicodeEncodeError, OverflowError, RecursionError):
-        return _typed_anew(expression, types)
+        return _typed_uncached(expression, types)
     column_types = tuple([(name, type_of_leaf(Col(name), types)) for name in columns_in(expression)])
     cached = _typed_small if len(encoded) <= _SMALL_BYTES else _typed_large
     return cached(expression, encoded, column_types)
@@ -90,21 +90,21 @@ def _typed_by_key(
 
     ``encoded`` only extends the cache key: it distinguishes the literals 1, 1.0 and True, which compare equal.
     """
-    return _typed_anew(expression, dict(column_types))
+    return _typed_uncached(expression, dict(column_types))
 
 
 _typed_small = functools.lru_cache(maxsize=1024)(_typed_by_key)
 _typed_large = functools.lru_cache(maxsize=8)(_typed_by_key)
 
 
-def _typed_anew(expression: Expression, types: Mapping[str, str]) -> tuple[Expression, str]:
+def _typed_uncached(expression: Expression, types: Mapping[str, str]) -> tuple[Expression, str]:
     return fold(expression, lambda leaf: (leaf, type_of_leaf(leaf, types)), typed_call)
 
 
 def type_of_leaf(leaf: Col | Lit, types: Mapping[str, str]) -> str:
     """Returns the type of a column or a literal; see :func:`type_of`."""
     if isinstance(leaf, Lit):
-        return leaf.kind or _PLAIN.get(type(leaf.value), "null")
+        return leaf.kind or _PRIMITIVE_TYPES.get(type(leaf.value), "null")
     if leaf.name not in types:
         column_names = ", ".join(types)
         raise UsageError(f"no column {leaf.name!r}{did_you_mean(leaf.name, types, f'the columns are {column_names}')}")
@@ -120,7 +120,7 @@ def typed_call(expression: Call, typed_arguments: Sequence[tuple[Expression, str
     # Fast path for ints and bools. It excludes null literals, which may fold the whole call to null.
     has_null = any(type(argument) is Lit and argument.value is None for argument, _ in typed_arguments)
     if (
-        _WHOLE.issuperset(kinds)
+        _INT_AND_BOOL.issuperset(kinds)
         and not has_null
         and (result_type := _type_without_conversion(expression.operation, kinds))
     ):
@@ -156,7 +156,7 @@ def _typed_concat(expression: Call, typed_arguments: Sequence[tuple[Expression, 
         if kind not in ("string", "null"):
             remedy = "to add numbers, convert it with cast(float); to join texts, convert other values with cast(str)"
             raise mistyped(expression, f"not defined for string: {remedy}")
-    return _folded(CONCAT, (typed_arguments[0][0], typed_arguments[1][0])), "string"
+    return _call_folding_nulls(CONCAT, (typed_arguments[0][0], typed_arguments[1][0])), "string"
 
 
 def typed_by_table(expression: Call, typed_arguments: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
@@ -180,18 +180,20 @@ def typed_by_table(expression: Call, typed_arguments: Sequence[tuple[Expression,
     if expression.operation == "subtract" and set(argument_types) == set(TIMES):
         arguments = [converted(*argument, "timestamp") for argument in typed_arguments]
         argument_types = ["timestamp"] * 2
-    name = _OF_TIMES.get((expression.operation, *argument_types), expression.operation)
+    name = _TIME_ARITHMETIC.get((expression.operation, *argument_types), expression.operation)
     operation = OPERATIONS[name]
     if name != expression.operation:
-        return Call(name, _days_first(expression.operation, arguments, argument_types)), operation.gives
+        return Call(name, _time_arithmetic_operands(expression.operation, arguments, argument_types)), operation.gives
     # Check each argument, then find the common type of those that must agree.
     if "same" in operation.takes:
-        _read_texts(arguments, argument_types)
+        _parse_string_literals(arguments, argument_types)
     for expected, actual in zip(operation.takes, argument_types, strict=True):
         if actual != "null" and not _fits(actual, expected):
             raise mistyped(expression, f"not defined for {actual}{_remedy(actual, expected)}")
     types_to_unify = [
-        actual for expected, actual in zip(operation.takes, argument_types, strict=True) if expected in _ALIKE
+        actual
+        for expected, actual in zip(operation.takes, argument_types, strict=True)
+        if expected in _UNIFIED_PARAMETERS
     ]
     common_type = common(types_to_unify)
     if common_type is None:
@@ -202,16 +204,16 @@ def typed_by_table(expression: Call, typed_arguments: Sequence[tuple[Expression,
     if name in _CASTS and argument_types[0] == operation.gives:
         return arguments[0], argument_types[0]
     if name in TIME_PARTS and argument_types[0] == "string":
-        arguments[0] = _folded("to_timestamp", (arguments[0],))
+        arguments[0] = _call_folding_nulls("to_timestamp", (arguments[0],))
     if name in ("parse_date", "parse_timestamp") and argument_types[0] != "string":  # such as 20260131
-        arguments[0] = _folded("to_text", (arguments[0],))
+        arguments[0] = _call_folding_nulls("to_text", (arguments[0],))
     if name == "to_float" and argument_types[0] == "bool":
-        arguments[0] = _folded("to_int", (arguments[0],))
+        arguments[0] = _call_folding_nulls("to_int", (arguments[0],))
     # Determine the result type, and convert each argument to the type of its parameter.
-    result_type = common_type if operation.gives in _ALIKE else operation.gives
+    result_type = common_type if operation.gives in _UNIFIED_PARAMETERS else operation.gives
     if name == "multiply" and common_type in DECIMALS:  # the scales add up, so the operands are not rescaled
         common_type = ""
-        result_type = _product(expression, argument_types)
+        result_type = _decimal_product_type(expression, argument_types)
     elif name == "floor" and common_type in DECIMALS:
         result_type = "int"
     elif (
@@ -220,12 +222,12 @@ def typed_by_table(expression: Call, typed_arguments: Sequence[tuple[Expression,
         and (exact := compared_exactly(name, arguments, argument_types))
     ):
         return exact, result_type
-    target_types = [expected if expected not in _ALIKE else common_type for expected in operation.takes]
+    target_types = [expected if expected not in _UNIFIED_PARAMETERS else common_type for expected in operation.takes]
     arguments = [
         converted(argument, actual, kind)
         for argument, actual, kind in zip(arguments, argument_types, target_types, strict=True)
     ]
-    return _folded(name, tuple(arguments)), result_type
+    return _call_folding_nulls(name, tuple(arguments)), result_type
 
 
 def _typed_is_in(expression: Call, value: Expression, kind: str) -> Expression:
@@ -241,10 +243,10 @@ def _typed_is_in(expression: Call, value: Expression, kind: str) -> Expression:
     if kind == "null":
         return Lit(None)
     same_type_set, floats, has_null = _sets_for(values, kind)
-    test = _folded(IS_IN, (value, same_type_set))
+    test = _call_folding_nulls(IS_IN, (value, same_type_set))
     if floats is not None:
-        test = _folded("or", (test, _folded(IS_IN, (to_float(value), floats))))
-    return _folded("or", (test, Lit(None))) if has_null else test
+        test = _call_folding_nulls("or", (test, _call_folding_nulls(IS_IN, (to_float(value), floats))))
+    return _call_folding_nulls("or", (test, Lit(None))) if has_null else test
 
 
 def _by_type(values: Lit) -> dict[str, list[Any]]:
@@ -254,7 +256,7 @@ def _by_type(values: Lit) -> dict[str, list[Any]]:
     if values.kind != SET:
         return {values.kind[len(SET) + 1 :]: entries} if entries else {}
     for entry in entries:
-        value, kind = entry if type(entry) is list else (entry, _PLAIN.get(type(entry), "null"))
+        value, kind = entry if type(entry) is list else (entry, _PRIMITIVE_TYPES.get(type(entry), "null"))
         groups.setdefault(kind, []).append(value)
     return groups
 
@@ -263,7 +265,8 @@ def _by_type(values: Lit) -> dict[str, list[Any]]:
 def _first_of_each_type(values: Lit) -> list[Lit]:
     """Returns one sample literal for each type that occurs in a set literal."""
     return [
-        Lit(group[0], "" if kind in (*_PLAIN.values(), "null") else kind) for kind, group in _by_type(values).items()
+        Lit(group[0], "" if kind in (*_PRIMITIVE_TYPES.values(), "null") else kind)
+        for kind, group in _by_type(values).items()
     ]
 
 
@@ -283,7 +286,7 @@ def _sets_for(values: Lit, kind: str) -> tuple[Lit, Lit | None, bool]:
     floats = groups.pop("float", None) if kind != "float" else None
     if kind != "string":
         for text in groups.pop("string", ()):
-            literal = _read_text(text, kind)
+            literal = _parse_string_literal(text, kind)
             groups.setdefault(literal.kind, []).append(literal.value)
     for group_type, group in groups.items():
         if group_type == kind:
@@ -305,7 +308,7 @@ def _sets_for(values: Lit, kind: str) -> tuple[Lit, Lit | None, bool]:
 
 _CASTS = ("to_float", "to_int", "to_text", "to_binary")
 
-_OF_TIMES: dict[tuple[str, ...], str] = {
+_TIME_ARITHMETIC: dict[tuple[str, ...], str] = {
     ("add", "date", "int"): "days_after", ("add", "int", "date"): "days_after",
     ("subtract", "date", "int"): "days_after", ("subtract", "date", "date"): "days_between",
     ("subtract", "timestamp", "timestamp"): "seconds_between",
@@ -313,13 +316,15 @@ _OF_TIMES: dict[tuple[str, ...], str] = {
 """The operation that implements ``+`` or ``-`` for each pair of date and time operand types."""
 
 
-def _days_first(operation: str, arguments: list[Expression], argument_types: list[str]) -> tuple[Expression, ...]:
+def _time_arithmetic_operands(
+    operation: str, arguments: list[Expression], argument_types: list[str]
+) -> tuple[Expression, ...]:
     """Returns the operands of date arithmetic with the date first. A subtracted number of days is negated."""
     a, b = arguments if argument_types[0] != "int" else reversed(arguments)
     return (a, Call("multiply", (b, Lit(-1))) if operation == "subtract" and argument_types[1] == "int" else b)
 
 
-def _read_texts(arguments: list[Expression], argument_types: list[str]) -> None:
+def _parse_string_literals(arguments: list[Expression], argument_types: list[str]) -> None:
     """Parses string literals that are mixed with a date, timestamp, decimal or bytes, updating both lists in place.
 
     Raises:
@@ -333,12 +338,12 @@ def _read_texts(arguments: list[Expression], argument_types: list[str]) -> None:
             and isinstance(argument, Lit)
             and isinstance(argument.value, str)
         ):
-            literal = _read_text(argument.value, target_types[0])
+            literal = _parse_string_literal(argument.value, target_types[0])
             arguments[index] = literal
             argument_types[index] = literal.kind
 
 
-def _read_text(text: str, target_type: str) -> Lit:
+def _parse_string_literal(text: str, target_type: str) -> Lit:
     """Parses a string as a literal of ``target_type``. A date that includes a time of day becomes a timestamp."""
     kind = "timestamp" if target_type in TIMES and len(text) > len("2026-01-01") else target_type
     try:
@@ -353,7 +358,7 @@ def _read_text(text: str, target_type: str) -> Lit:
 _EXAMPLES = {"date": "'2026-01-31'", "time": "'2026-01-31 12:30:00'", "deci": "'1.50'", "bina": "b'abc'"}
 
 
-def _product(expression: Call, argument_types: list[str]) -> str:
+def _decimal_product_type(expression: Call, argument_types: list[str]) -> str:
     """Returns the type of a product of decimals, whose scale is the sum of the operands' scales."""
     places = sum(scale_of(kind) for kind in argument_types)
     if places >= len(DECIMALS):
@@ -384,7 +389,7 @@ def converted(expression: Expression, source_type: str, target_type: str) -> Exp
     return expression
 
 
-def _folded(operation: str, arguments: tuple[Expression, ...]) -> Expression:
+def _call_folding_nulls(operation: str, arguments: tuple[Expression, ...]) -> Expression:
     """Builds a call, or folds it to a literal if null literals decide its result, since a bare null has no type."""
     nulls = [type(argument) is Lit and argument.value is None and not argument.kind for argument in arguments]
     if operation == "is_null":

@@ -211,7 +211,7 @@ def compact(expression: Expression) -> Expression:
     """
     if not isinstance(expression, Call) or expression.operation == LET or _is_small(expression):
         return expression
-    return Call(LET, tuple(_listed(expression)))
+    return Call(LET, tuple(_flatten_calls(expression)))
 
 
 def _is_small(call: Call) -> bool:
@@ -226,7 +226,7 @@ def _is_small(call: Call) -> bool:
     return False
 
 
-def _listed(root: Call) -> list[Call]:
+def _flatten_calls(root: Call) -> list[Call]:
     """Returns the calls of an expression in evaluation order, as the arguments of a :data:`LET`.
 
     A shared call is listed once. The deepest argument of a call comes first, which keeps few intermediate results
@@ -319,7 +319,7 @@ class _Operations(dict[str, Operation]):
         return self.setdefault(name, operation)
 
 
-def _whole(value: Any) -> Any:
+def _check_range(value: Any) -> Any:
     """Returns the value, or raises OverflowError if it is an int or decimal that a column cannot hold."""
     if type(value) is int and not -INT_MAX - 1 <= value <= INT_MAX:
         raise OverflowError
@@ -330,14 +330,14 @@ def _whole(value: Any) -> Any:
     return value
 
 
-def _ranged(compute: Callable[..., Any]) -> Callable[..., Any]:
+def _with_range_check(compute: Callable[..., Any]) -> Callable[..., Any]:
     """Wraps an arithmetic function so that it raises OverflowError if a column cannot hold its result."""
-    return lambda *values: _whole(compute(*values))
+    return lambda *values: _check_range(compute(*values))
 
 
-def _of_divisor(compute: Callable[[Any, Any], Any]) -> Callable[[Any, Any], Any]:
+def _with_divisor_check(compute: Callable[[Any, Any], Any]) -> Callable[[Any, Any], Any]:
     """Wraps a division so that a zero divisor gives null, and the range of the result is checked."""
-    return lambda a, b: _whole(compute(a, b)) if b else None
+    return lambda a, b: _check_range(compute(a, b)) if b else None
 
 
 def _floor(a: Any, b: Any) -> Any:
@@ -350,7 +350,7 @@ def _remainder(a: Any, b: Any) -> Any:
     return a % b if type(a) is not Decimal else a - b * _floor(a, b)
 
 
-def _time(kind: str) -> Callable[[Any], Any]:
+def _time_converter(kind: str) -> Callable[[Any], Any]:
     """Returns a function that converts a string or time to a ``date`` or ``timestamp``; invalid text gives None."""
 
     def convert(value: Any) -> Any:
@@ -368,7 +368,7 @@ def _time(kind: str) -> Callable[[Any], Any]:
 
 def _part_of_time(name: str) -> Callable[[Any], int | None]:
     """Returns a function that extracts a field, such as ``year``, from a date, a timestamp or a string."""
-    to_timestamp = _time("timestamp")
+    to_timestamp = _time_converter("timestamp")
 
     def part(value: Any) -> int | None:
         time = to_timestamp(value) if isinstance(value, str) else value
@@ -424,8 +424,8 @@ def _round(value: Any, places: Any) -> Any:
     """Rounds a number to ``places`` decimal places. A decimal keeps its scale."""
     places = max(-PLACES_MAX, min(PLACES_MAX, int(places)))
     if type(value) is not Decimal:
-        return _whole(round(value, places))
-    return value if places >= -int(value.as_tuple().exponent) else _whole(round(value, places).quantize(value))
+        return _check_range(round(value, places))
+    return value if places >= -int(value.as_tuple().exponent) else _check_range(round(value, places).quantize(value))
 
 
 def _to_text(value: Any) -> str | None:
@@ -441,7 +441,7 @@ def _to_text(value: Any) -> str | None:
 
 def _to_int(value: Any) -> int | None:
     try:
-        return _whole(parse_int(value.encode()) if isinstance(value, str) else int(value))  # type: ignore[no-any-return]
+        return _check_range(parse_int(value.encode()) if isinstance(value, str) else int(value))  # type: ignore[no-any-return]
     except ValueError:
         return None
 
@@ -455,7 +455,7 @@ def _to_float(value: Any) -> float | None:
         return float(value)  # an infinity
 
 
-def _parsed(expression: Call, value: Any) -> int | float | None:
+def _parse_number(expression: Call, value: Any) -> int | float | None:
     """Parses a string or JSON value as a number for one of :data:`PARSES`. A missing-value marker gives None."""
     from mrcore.kernels.formats.csv import is_missing
 
@@ -479,7 +479,7 @@ def _test_of_set(values: Lit) -> Callable[[Any], bool | None]:
     result_if_absent = None if None in elements else False
     floats = {element: None for element in elements if type(element) is float}
     has_nan = any(map(math.isnan, floats))
-    as_timestamp = _time("timestamp")
+    as_timestamp = _time_converter("timestamp")
     times = {as_timestamp(element) for element in elements if isinstance(element, datetime.date)}
 
     @functools.cache
@@ -513,13 +513,13 @@ TIME_PARTS = ("year", "month", "day", "hour", "minute", "second")
 
 OPERATIONS = _Operations(
     {
-        "add": Operation(("number", "number"), "number", _ranged(operator.add), "+"),
-        "subtract": Operation(("number", "number"), "number", _ranged(operator.sub), "-"),
-        "multiply": Operation(("number", "number"), "number", _ranged(operator.mul), "*"),
-        "divide": Operation(("float", "float"), "float", _of_divisor(operator.truediv), "/"),
-        "floor": Operation(("number", "number"), "number", _of_divisor(_floor), "//"),
-        "remainder": Operation(("number", "number"), "number", _of_divisor(_remainder), "%"),
-        "absolute": Operation(("number",), "number", _ranged(abs)),
+        "add": Operation(("number", "number"), "number", _with_range_check(operator.add), "+"),
+        "subtract": Operation(("number", "number"), "number", _with_range_check(operator.sub), "-"),
+        "multiply": Operation(("number", "number"), "number", _with_range_check(operator.mul), "*"),
+        "divide": Operation(("float", "float"), "float", _with_divisor_check(operator.truediv), "/"),
+        "floor": Operation(("number", "number"), "number", _with_divisor_check(_floor), "//"),
+        "remainder": Operation(("number", "number"), "number", _with_divisor_check(_remainder), "%"),
+        "absolute": Operation(("number",), "number", _with_range_check(abs)),
         "to_float": Operation(("plain",), "float", _to_float),
         "equal": Operation(("same", "same"), "bool", _equal, "=="),
         "less": Operation(("same", "same"), "bool", _less, "<"),
@@ -536,8 +536,8 @@ OPERATIONS = _Operations(
         "ends_with": Operation(("string", "string"), "bool", str.endswith),
         "like": Operation(("string", "string"), "bool", _is_like),
         "part": Operation(("string", "int", "int"), "string", _part),
-        "to_date": Operation(("time",), "date", _time("date")),
-        "to_timestamp": Operation(("time",), "timestamp", _time("timestamp")),
+        "to_date": Operation(("time",), "date", _time_converter("date")),
+        "to_timestamp": Operation(("time",), "timestamp", _time_converter("timestamp")),
         **{f"parse_{kind}": Operation(("plain", "string"), kind, parser_of(kind)) for kind in TIMES},
         "days_after": Operation(("date", "int"), "date", _days_after, "+"),
         "days_between": Operation(("date", "date"), "int", lambda a, b: (a - b).days, "-"),
@@ -576,7 +576,7 @@ OPERATIONS |= {  # see mrcore.engine.expr.wide_types
 }
 
 
-_UNWRITTEN = (  # inserted internally, so they are shown as their first argument
+_IMPLICIT_OPERATIONS = (  # inserted internally, so they are shown as their first argument
     *PARSES,
     ANNOTATE,
     AT_WIDTH,
@@ -600,11 +600,11 @@ def show(expression: Expression, max_length: int = SHOWN_MAX) -> str:
         pieces.append(piece)
         size += len(piece)
         if size > max_length:
-            return f"{''.join(pieces)[:SHOWN_MAX]}...{_mark(compact(expression)) if max_length == SHOWN_WHOLE else ''}"
+            return f"{''.join(pieces)[:SHOWN_MAX]}...{_digest_suffix(compact(expression)) if max_length == SHOWN_WHOLE else ''}"
     return "".join(pieces)
 
 
-def _mark(expression: Expression) -> str:
+def _digest_suffix(expression: Expression) -> str:
     """Returns a digest to show in place of omitted text, because different steps of a stream need different texts."""
     return f" #{xxh3_64_hexdigest(repr(expression).encode())}"
 
@@ -622,7 +622,7 @@ def _pieces(expression: Expression) -> Iterator[str]:
             yield str(item.object) if item.kind else repr(item.value)
         elif item.operation == LET:
             stack.append(_expanded(item))
-        elif item.operation in _UNWRITTEN:
+        elif item.operation in _IMPLICIT_OPERATIONS:
             stack.append(item.arguments[0])
         elif item.operation == IS_IN:
             value, values = item.arguments
@@ -630,10 +630,10 @@ def _pieces(expression: Expression) -> Iterator[str]:
                 comparisons = [Call("equal", (value, literal)) for literal in literals_of(values)]
                 stack.append(functools.reduce(lambda a, b: Call("or", (a, b)), comparisons))
             else:
-                stack += [f", {count:,} values{_mark(values)})", value, f"{IS_IN}("]
+                stack += [f", {count:,} values{_digest_suffix(values)})", value, f"{IS_IN}("]
         elif item.operation == "text.tokens":  # its options may have thousands of stop words
             text, tokenizer, *options = item.arguments
-            stack += [f",{_mark(Call(item.operation, tuple(options)))})", tokenizer, ", ", text, "words("]
+            stack += [f",{_digest_suffix(Call(item.operation, tuple(options)))})", tokenizer, ", ", text, "words("]
         else:
             sign = OPERATIONS[item.operation].sign
             stack.append(")")
@@ -759,7 +759,7 @@ def function_of_call(expression: Call, functions: Sequence[Callable[[Any], Any]]
         test = _test_of_set(expression.arguments[1])
         return lambda row: test(first(row))
     if expression.operation in PARSES:
-        return lambda row: _parsed(expression, functions[0](row))
+        return lambda row: _parse_number(expression, functions[0](row))
     operation = OPERATIONS[expression.operation]
     null_aware: dict[str, Callable[..., Any]] = {
         "and": _and,
@@ -783,7 +783,7 @@ def function_of_call(expression: Call, functions: Sequence[Callable[[Any], Any]]
             return None
         # Apply the implicit conversions per value, because the expression may not have been typed.
         if accepts_times and any(isinstance(value, datetime.date) for value in values):
-            return _of_times(expression.operation, *values)
+            return _compute_with_times(expression.operation, *values)
         if takes_floats or (unifies_types and float in map(type, values)):
             values = [float(value) if type(value) in (int, Decimal) else value for value in values]
         try:
@@ -811,22 +811,22 @@ def function_of_call(expression: Call, functions: Sequence[Callable[[Any], Any]]
     return compute
 
 
-def _of_times(operation: str, a: Any, b: Any) -> Any:
+def _compute_with_times(operation: str, a: Any, b: Any) -> Any:
     """Compares, adds or subtracts values of which at least one is a time, with the same conversions as the kernels."""
     if operation in ("less", "equal"):
         if type(a) is not type(b) and all(isinstance(value, str | datetime.date) for value in (a, b)):
-            timestamps = _time("timestamp")(a), _time("timestamp")(b)
+            timestamps = _time_converter("timestamp")(a), _time_converter("timestamp")(b)
             a, b = timestamps if None not in timestamps else (a, b)
         return OPERATIONS[operation].compute(a, b)
     if {type(a), type(b)} == {datetime.date, datetime.datetime}:
-        a, b = map(_time("timestamp"), (a, b))
+        a, b = map(_time_converter("timestamp"), (a, b))
     if operation == "add" and type(a) is int:
         a, b = b, a
-    name = _OF_TIMES.get((operation, type(a), type(b)), operation)
+    name = _TIME_ARITHMETIC.get((operation, type(a), type(b)), operation)
     return OPERATIONS[name].compute(a, -b if name == "days_after" and operation == "subtract" else b)
 
 
-_OF_TIMES = {
+_TIME_ARITHMETIC = {
     ("add", datetime.date, int): "days_after",
     ("subtract", datetime.date, int): "days_after",
     ("subtract", datetime.date, datetime.date): "days_between",

@@ -15,7 +15,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-_END = 1 << 63  # exclusive limit of the int64 in which ints and decimals are stored
+_INT64_END = 1 << 63  # exclusive limit of the int64 in which ints and decimals are stored
 
 
 def compared_exactly(
@@ -38,7 +38,7 @@ def compared_exactly(
     first_not_less, first_greater = _range_of(literal.value, kind)
     bound = first_greater - 1 if operation == "less" and exact_indices == [1] else first_not_less
     # The bound must fit in int64, and for equality exactly one number must round to the literal.
-    if not -_END < bound < _END - 1 or (operation == "equal" and first_greater != first_not_less + 1):
+    if not -_INT64_END < bound < _INT64_END - 1 or (operation == "equal" and first_greater != first_not_less + 1):
         return None
     new_arguments = list(arguments)
     new_arguments[float_indices[0]] = Lit(bound) if kind == "int" else Lit(bound, kind)
@@ -52,13 +52,13 @@ def _range_of(value: float, kind: str) -> tuple[int, int]:
     def float_of(units: int) -> float:
         return float(units if kind == "int" else f"{units}e-{DECIMALS.index(kind)}")
 
-    return _first(lambda units: float_of(units) >= value), _first(lambda units: float_of(units) > value)
+    return _bisect_int64(lambda units: float_of(units) >= value), _bisect_int64(lambda units: float_of(units) > value)
 
 
-def _first(is_reached: Callable[[int], bool]) -> int:
+def _bisect_int64(is_reached: Callable[[int], bool]) -> int:
     """Returns the smallest int64 that satisfies a monotonic predicate, or 2**63 if none does."""
-    low = -_END
-    high = _END
+    low = -_INT64_END
+    high = _INT64_END
     while low < high:
         middle = (low + high) // 2
         if is_reached(middle):

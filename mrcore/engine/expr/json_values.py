@@ -34,11 +34,11 @@ def key_of(value: Any) -> str:
     if type(value) is float and value.is_integer() and abs(value) <= 2.0**64:
         value = int(value)
     if type(value) is int or type(value) is float:
-        return f"n{_ordered(Decimal(value))} {json.dumps(value)}"
+        return f"n{_sortable_digits(Decimal(value))} {json.dumps(value)}"
     return f"v {json.dumps(value, sort_keys=True)}"
 
 
-def _ordered(number: Decimal) -> str:
+def _sortable_digits(number: Decimal) -> str:
     """Returns a string that sorts in numeric order, with NaN last.
 
     The first digit is the class: -infinity, negative, zero, positive, +infinity or NaN. The biased exponent and the
@@ -68,7 +68,7 @@ def text_of(value: Any) -> str:
     return value if type(value) is str else json.dumps(value, ensure_ascii=False, separators=(",", ":"))
 
 
-def _if_of(kind: type) -> Callable[[Any], Any]:
+def _exact_converter(kind: type) -> Callable[[Any], Any]:
     """Returns a function that converts a JSON value to the equal value of type ``kind``, or else to None."""
 
     def find(value: Any) -> Any:
@@ -85,7 +85,7 @@ OPERATIONS: dict[str, tuple[tuple[str, ...], str, Callable[..., Any]]] = {
     "json_text": (("any",), "string", text_of),
     "json_of_key": (("string",), "json", value_of_key),
     **{
-        f"json_if_{name}": (("any",), name, _if_of(kind))
+        f"json_if_{name}": (("any",), name, _exact_converter(kind))
         for name, kind in (("int", int), ("float", float), ("string", str), ("bool", bool))
     },
 }

@@ -41,7 +41,7 @@ GIVE_ELEMENT = ("list.get", "list.min", "list.max")
 """The operations that return one element of a list."""
 
 _NUMBERS = ("int", "float", "bool", "uint64", *DECIMALS, *WIDE_DECIMALS)
-_STATE_IT = "state the element type, as with cast(list[str]) or cast(list[float])"
+_ELEMENT_TYPE_HINT = "state the element type, as with cast(list[str]) or cast(list[float])"
 
 _EXACT = Context(prec=60)  # the thread's context belongs to the user and may have too few digits
 
@@ -88,11 +88,11 @@ def _typed(expression: Call, typed_arguments: Sequence[tuple[Expression, str]]) 
         if element_type == "json":
             element_type = "string" if name == "join" else "float"
     elif element_type == "json" and name in ("min", "max", "sort", "unique", "n_unique"):
-        raise mistyped(expression, f"its elements are not known to have one scalar type: {_STATE_IT}")
+        raise mistyped(expression, f"its elements are not known to have one scalar type: {_ELEMENT_TYPE_HINT}")
     elif name == "len" and element_type in WIDE_TYPES:  # the kernels count these without reading them
         element_type = "json"
     elif name == "contains":
-        element_type, arguments[1] = _searched(expression, element_type, *typed_arguments[1])
+        element_type, arguments[1] = _typed_search_item(expression, element_type, *typed_arguments[1])
     arguments[-1], first = Lit(element_type), arguments[0]
     # Fuse split() with a following get() or len(), so that the list is never built.
     if name in ("get", "len") and isinstance(first, Call) and first.operation == "list.split":
@@ -109,7 +109,7 @@ def _typed(expression: Call, typed_arguments: Sequence[tuple[Expression, str]]) 
     return Call(f"list.{name}", tuple(arguments)), result_type
 
 
-def _searched(expression: Call, element_type: str, item: Expression, item_type: str) -> tuple[str, Expression]:
+def _typed_search_item(expression: Call, element_type: str, item: Expression, item_type: str) -> tuple[str, Expression]:
     """Returns the type in which ``list.contains`` compares elements with an item, and the converted item."""
     # Literals beyond 64 bits are stored as strings.
     if element_type in WIDE_TYPES and item_type == "string" and isinstance(item, Lit):
@@ -125,13 +125,17 @@ def _searched(expression: Call, element_type: str, item: Expression, item_type: 
         or (element_type != "json" and common_type not in (element_type, "float"))
         or (common_type == "float" and element_type in DECIMALS)
     ):
-        raise mistyped(expression, f"cannot look for {item_type} among elements of type {element_type}: {_STATE_IT}")
+        raise mistyped(
+            expression, f"cannot look for {item_type} among elements of type {element_type}: {_ELEMENT_TYPE_HINT}"
+        )
     if element_type == "json":  # 1 equals 1.0
-        return element_type, converted(item, item_type, "float") if item_type == "int" and not _is_long(item) else item
+        return element_type, converted(item, item_type, "float") if item_type == "int" and not _may_lose_precision(
+            item
+        ) else item
     return common_type, converted(item, item_type, common_type)
 
 
-def _is_long(item: Expression) -> bool:
+def _may_lose_precision(item: Expression) -> bool:
     """Whether an int expression may have a value that a float cannot represent exactly."""
     return not isinstance(item, Lit) or not isinstance(item.value, int) or abs(item.value) >= 1 << 53
 
@@ -193,14 +197,14 @@ def _join(values: Any, separator: str, ignore_nulls: bool, _: str) -> str | None
     )
 
 
-def _present(values: Any, kind: str) -> list[Any]:
+def _non_null_elements(values: Any, kind: str) -> list[Any]:
     return [value for value in elements(values, kind) if value is not None]
 
 
 def _sum(values: Any, kind: str) -> Any:
     """Returns the sum of a list's non-null elements, or raises OverflowError if type ``kind`` cannot hold it."""
     if kind in WIDE_TYPES:
-        return widen(functools.reduce(_EXACT.add, _present(values, kind), Decimal(0)), kind)
+        return widen(functools.reduce(_EXACT.add, _non_null_elements(values, kind), Decimal(0)), kind)
     zero: Decimal | float
     if kind in DECIMALS:
         zero = Decimal(f"0e-{DECIMALS.index(kind)}")
@@ -209,20 +213,20 @@ def _sum(values: Any, kind: str) -> Any:
     else:
         zero = 0
     add: Callable[[Any, Any], Any] = _EXACT.add if kind in DECIMALS else operator.add
-    total = functools.reduce(add, _present(values, kind), zero)  # sum() would round floats differently
+    total = functools.reduce(add, _non_null_elements(values, kind), zero)  # sum() would round floats differently
     if (type(total) is int and not -INT_MAX - 1 <= total <= INT_MAX) or (type(total) is Decimal and not counted(total)):
         raise OverflowError
     return total
 
 
 def _mean(values: Any, kind: str) -> float | None:
-    numbers = _present(values, kind if kind in ("", "bool") else "float")
+    numbers = _non_null_elements(values, kind if kind in ("", "bool") else "float")
     return functools.reduce(operator.add, numbers, 0.0) / len(numbers) if numbers else None
 
 
 def _extreme(choose: Callable[..., Any], values: Any, kind: str) -> Any:
     """Applies ``min`` or ``max`` to a list's non-null elements, ignoring NaN unless all of them are NaN."""
-    non_null = _present(values, kind)
+    non_null = _non_null_elements(values, kind)
     return choose([value for value in non_null if not _key(value)[0]] or non_null[:1], default=None)
 
 
@@ -255,7 +259,7 @@ def _cast(values: Any, kind: str) -> list[Any]:
 
 
 def _sort(values: Any, descending: bool, nulls_last: bool, kind: str) -> list[Any]:
-    ordered = sorted(_present(values, kind), key=_key, reverse=descending)
+    ordered = sorted(_non_null_elements(values, kind), key=_key, reverse=descending)
     nulls = [None] * (len(values) - len(ordered))
     return [*ordered, *nulls] if nulls_last else [*nulls, *ordered]
 

@@ -132,10 +132,10 @@ def _hash(value: Any, seed: int) -> int:
     else:
         text = str(value) if isinstance(value, int) or type(value).__name__ == "UUID" else value
         return xxh3_64_intdigest(text if type(text) is bytes else text.encode(), seed) >> 1
-    return _mixed(word + _mixed(seed + 0x9E3779B97F4A7C15)) >> 1
+    return _splitmix64(word + _splitmix64(seed + 0x9E3779B97F4A7C15)) >> 1
 
 
-def _mixed(word: int) -> int:
+def _splitmix64(word: int) -> int:
     """Returns the SplitMix64 finalizer of a 64-bit word."""
     word &= _WORD
     word = (word ^ word >> 30) * 0xBF58476D1CE4E5B9 & _WORD
@@ -160,7 +160,7 @@ def _check_range(value: int, lower: int, upper: int) -> int:
     return value
 
 
-def _of(operation: str, *arguments: Typed) -> Typed:
+def _build_typed_call(operation: str, *arguments: Typed) -> Typed:
     """Builds and types a call from ``(expression, type)`` arguments."""
     return typed_call(Call(operation, tuple([argument for argument, _ in arguments])), arguments)
 
@@ -169,7 +169,8 @@ def _typed_pow(call: Call, arguments: Sequence[Typed]) -> Typed:
     """Types ``pow``. Decimals and uint64 are converted to float, because only ints have exact powers."""
     inexact = (*_DECIMALS, "uint64")
     return typed_by_table(
-        call, [_of("to_float", argument) if argument[1] in inexact else argument for argument in arguments]
+        call,
+        [_build_typed_call("to_float", argument) if argument[1] in inexact else argument for argument in arguments],
     )
 
 
@@ -179,7 +180,7 @@ def _typed_rounding(call: Call, arguments: Sequence[Typed]) -> Typed:
     if value[1] not in _DECIMALS:
         return value if value[1] in ("int", "uint64") else typed_by_table(call, arguments)
     sign = Lit(1 if call.operation == "math.floor" else -1), "int"
-    return converted(*_of("multiply", _of("floor", value, sign), sign), value[1]), value[1]
+    return converted(*_build_typed_call("multiply", _build_typed_call("floor", value, sign), sign), value[1]), value[1]
 
 
 def _typed_hash(call: Call, arguments: Sequence[Typed]) -> Typed:
@@ -201,14 +202,18 @@ def _typed_to_bool(call: Call, arguments: Sequence[Typed]) -> Typed:
     """Types a cast to bool: a number becomes ``x != 0``, and a string is rejected."""
     if arguments[0][1] == "string":
         raise mistyped(call, "not defined for string: compare it with a text, as in == 'true'")
-    return arguments[0] if arguments[0][1] == "bool" else _of("not", _of("equal", arguments[0], (Lit(0), "int")))
+    return (
+        arguments[0]
+        if arguments[0][1] == "bool"
+        else _build_typed_call("not", _build_typed_call("equal", arguments[0], (Lit(0), "int")))
+    )
 
 
 def _typed_addend(call: Call, arguments: Sequence[Typed]) -> Typed:
     """Types an operand of a sum: a bool becomes an int, and any other value must be a number."""
     if arguments[0][1] not in WIDE_TYPES and arguments[0][1] != "bool":
         typed_by_table(call, arguments)
-    return _of("to_int", *arguments) if arguments[0][1] == "bool" else arguments[0]
+    return _build_typed_call("to_int", *arguments) if arguments[0][1] == "bool" else arguments[0]
 
 
 _NUMBER = ("number",)

@@ -75,7 +75,7 @@ def typed_wide(
     if "." in name:
         raise mistyped(call, f"not defined for {common}: convert it with cast(float) or cast(str)")
     if name in ("equal", "less", "choose"):
-        arguments = [_as(*operand, common, is_compared=name != "choose") for operand in operands]
+        arguments = [_convert_operand(*operand, common, is_compared=name != "choose") for operand in operands]
         if name == "choose":
             arguments.insert(0, first)
         return Call(name, tuple(arguments)), common if name == "choose" else "bool"
@@ -98,7 +98,7 @@ def typed_wide(
     return wide_call, WIDE_DECIMALS[result_places]
 
 
-def _as(expression: Expression, source_type: str, target_type: str, *, is_compared: bool) -> Expression:
+def _convert_operand(expression: Expression, source_type: str, target_type: str, *, is_compared: bool) -> Expression:
     """Converts an operand that is mixed with wide values. A number in a comparison keeps its own type."""
     if isinstance(expression, Lit) and source_type == "string":
         return _literal(expression.value, target_type)

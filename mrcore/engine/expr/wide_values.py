@@ -52,7 +52,7 @@ def widen(value: Any, kind: str) -> Any:
     return int(number) if kind == "uint64" else number
 
 
-def _ranged(compute: Callable[..., Any]) -> Callable[..., Any]:
+def _with_range_check(compute: Callable[..., Any]) -> Callable[..., Any]:
     """Wraps an arithmetic function so that it computes in decimals and raises OverflowError beyond 38 digits."""
 
     def ranged(*values: Any) -> Any:
@@ -76,13 +76,13 @@ def _round(value: Decimal, places: Decimal) -> Decimal:
 
 
 ARITHMETIC: dict[str, Callable[..., Any]] = {
-    "add": _ranged(operator.add),
-    "subtract": _ranged(operator.sub),
-    "multiply": _ranged(operator.mul),
-    "absolute": _ranged(abs),
-    "floor": _ranged(_floor),
-    "round": _ranged(_round),
-    "remainder": _ranged(lambda a, b: a - b * _floor(a, b) if b else None),
+    "add": _with_range_check(operator.add),
+    "subtract": _with_range_check(operator.sub),
+    "multiply": _with_range_check(operator.mul),
+    "absolute": _with_range_check(abs),
+    "floor": _with_range_check(_floor),
+    "round": _with_range_check(_round),
+    "remainder": _with_range_check(lambda a, b: a - b * _floor(a, b) if b else None),
 }
 """The implementations of the arithmetic operations for wide operands."""
 
@@ -100,11 +100,11 @@ def key_of(values: list[Any]) -> bytes:
     except (TypeError, OverflowError):
         *leading, last = values
         # Encoding a null after a string terminates the string. The null's own byte is then removed.
-        parts = [_wide(value) or encode_key([value, None])[:-1] for value in leading]
-        return b"".join([*parts, _wide(last) or encode_key([last])])
+        parts = [_wide_key(value) or encode_key([value, None])[:-1] for value in leading]
+        return b"".join([*parts, _wide_key(last) or encode_key([last])])
 
 
-def _wide(value: Any) -> bytes:
+def _wide_key(value: Any) -> bytes:
     """Returns the normalized key of an exact number or a UUID, or b"" for any value that is neither or too large."""
     if type(value) is Decimal and value.is_finite():
         sign, digits, exponent = value.as_tuple()

@@ -8,7 +8,7 @@ import math
 from typing import Any
 
 from mrcore.engine.aggregates import Several
-from mrcore.engine.aggregates.moments import Std, Var, spread
+from mrcore.engine.aggregates.moments import Std, Var, scaled_covariance
 from mrcore.engine.operators.user_functions import UserObject
 
 TYPE_CHECKING = False
@@ -50,7 +50,11 @@ class PopulationVar(Var):
         count, denominator, sums, (squares,), is_finite = state
         if not count:
             return None
-        return self._rounded(spread(count, sums, squares), (count * denominator) ** 2) if is_finite else math.nan
+        return (
+            self._rounded(scaled_covariance(count, sums, squares), (count * denominator) ** 2)
+            if is_finite
+            else math.nan
+        )
 
 
 class PopulationStd(PopulationVar, Std):

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
 
 # Maximum rows per aggregate state when an aggregate stores its values, which bounds the size of a state.
-ROWS_A_STATE = 8192
+ROWS_PER_STATE = 8192
 SHOWN_MAX = 60  # bytes of a value in a message
 
 
@@ -299,7 +299,7 @@ class RowOfGroup(Several):
         There is one state, unless an aggregate keeps its input values. Then there are several of bounded size.
         """
         remaining = iter(rows)
-        batch_size = ROWS_A_STATE if self._keeps_values else None
+        batch_size = ROWS_PER_STATE if self._keeps_values else None
         while batch := list(itertools.islice(remaining, batch_size)):
             yield self._state_of(batch)
 

@@ -145,7 +145,7 @@ class Named(RowMaker):
 
     def __init__(self, columns: tuple[Column, ...]) -> None:
         self.columns = columns
-        self._parts = [(column, *_taker_of(column.type)) for column in columns]
+        self._parts = [(column, *_converter_of(column.type)) for column in columns]
 
     def __reduce__(self) -> tuple[type[Named], tuple[Any, ...]]:
         return Named, (self.columns,)
@@ -167,13 +167,13 @@ class Named(RowMaker):
         row = {}
         for (column, exact_class, convert), value in zip(self._parts, parts, strict=True):
             if value is not None and type(value) is not exact_class:
-                value = self._taken(convert, column, value)
+                value = self._convert_value(convert, column, value)
             if exact_class is int and value is not None and not -INT_MAX - 1 <= value <= INT_MAX:
                 raise OverflowError(f"{column.name!r} is out of int64 range: {value}: declare it as float")
             row[column.name] = value
         return row
 
-    def _taken(self, convert: Callable[[Any], Any], column: Column, value: Any) -> Any:
+    def _convert_value(self, convert: Callable[[Any], Any], column: Column, value: Any) -> Any:
         """Converts a value to its column's type, or raises a TypeError that names the column."""
         try:
             return convert(value)
@@ -241,17 +241,17 @@ def _decimal(kind: str, value: Any) -> Decimal:
     return scaled
 
 
-def _taker_of(kind: str) -> tuple[type, Callable[[Any], Any]]:
+def _converter_of(kind: str) -> tuple[type, Callable[[Any], Any]]:
     """Returns the Python class that a column type accepts as is, and the function that converts other values.
 
     The class is ``object`` if every value must go through the function.
     """
     if kind in DECIMALS:
         return object, functools.partial(_decimal, kind)
-    return _TAKES["json" if kind in WIDE_TYPES else kind]
+    return _CONVERTERS["json" if kind in WIDE_TYPES else kind]
 
 
-_TAKES: dict[str, tuple[type, Callable[[Any], Any]]] = {
+_CONVERTERS: dict[str, tuple[type, Callable[[Any], Any]]] = {
     "string": (str, _text),
     "int": (int, _whole),
     "float": (float, _real),

@@ -127,9 +127,9 @@ class _Part:
         """Returns a row's values for the hidden columns. ``number`` increases in input order."""
         name = self.wanted.column
         value = row[name] if name in row else value_of_column(row, name)
-        return self._nulls if value is None else self._cells(value, number)
+        return self._nulls if value is None else self._encode_value(value, number)
 
-    def _cells(self, value: Any, number: int) -> tuple[Any, ...]:
+    def _encode_value(self, value: Any, number: int) -> tuple[Any, ...]:
         """Returns the hidden column values for one non-null input value."""
         return (True,)
 
@@ -153,12 +153,12 @@ class _Pickled(_Part):
 
     TYPES = ("binary",)
 
-    def _cells(self, value: Any, number: int) -> tuple[Any, ...]:
+    def _encode_value(self, value: Any, number: int) -> tuple[Any, ...]:
         return (dumps_by_name(value),)
 
     def result(self, *results: Any) -> Any:
         (pickled,) = results
-        return _loaded(pickled) if type(pickled) is list else pickled and loads(pickled)
+        return _unpickle_collected(pickled) if type(pickled) is list else pickled and loads(pickled)
 
 
 class _Floats(_Part):
@@ -180,7 +180,7 @@ class _Numbers(_Part):
     TYPES = ("int", "float", "binary")
     FUNCTIONS = (("", 0), ("count", 0), ("", 1), ("count", 1), ("collect", 2))
 
-    def _cells(self, value: Any, number: int) -> tuple[Any, ...]:
+    def _encode_value(self, value: Any, number: int) -> tuple[Any, ...]:
         if type(value) is int and -INT_MAX <= value <= INT_MAX and not self._is_wide:
             return value, float(value), None
         if isinstance(value, float):
@@ -196,9 +196,9 @@ class _Numbers(_Part):
         if int_count == count:
             return int_result
         if len(pickles) == count:
-            return self._in_python(_loaded(pickles))
+            return self._in_python(_unpickle_collected(pickles))
         if self.wanted.function == "sum" and int_count + len(pickles) == count:
-            return self._in_python([*_loaded(pickles), int_result])
+            return self._in_python([*_unpickle_collected(pickles), int_result])
         return float_result
 
 
@@ -211,7 +211,7 @@ class _Ordered(_Part):
     TYPES = ("binary", "binary")
     FUNCTIONS = (("", 0), ("collect", 1))
 
-    def _cells(self, value: Any, number: int) -> tuple[Any, ...]:
+    def _encode_value(self, value: Any, number: int) -> tuple[Any, ...]:
         key = _sort_key(value)
         pickled = dumps_by_name(value)
         if key is None:
@@ -232,7 +232,7 @@ class _Ordered(_Part):
         # Each entry ends with its pickle and the pickle's length.
         values = [plain(loads(entry[-_SIZE_BYTES - int.from_bytes(entry[-_SIZE_BYTES:]) :])) for entry in encoded]
         if pickles:
-            return self._in_python([*values, *_loaded(pickles)])
+            return self._in_python([*values, *_unpickle_collected(pickles)])
         return values if type(native_result) is list else next(iter(values), None)
 
 
@@ -242,7 +242,7 @@ class _Distinct(_Part):
     TYPES = ("binary", "binary")
     FUNCTIONS = (("", 0), ("collect", 1))
 
-    def _cells(self, value: Any, number: int) -> tuple[Any, ...]:
+    def _encode_value(self, value: Any, number: int) -> tuple[Any, ...]:
         key = _sort_key(value)
         if key is None:
             dict.fromkeys([value])  # fail on an unhashable value now, rather than when the window closes
@@ -250,7 +250,7 @@ class _Distinct(_Part):
 
     def result(self, *results: Any) -> Any:
         count, pickles = results
-        return count + self._in_python(_loaded(pickles)) if pickles else count
+        return count + self._in_python(_unpickle_collected(pickles)) if pickles else count
 
 
 class _Sketches(_Part):
@@ -259,7 +259,7 @@ class _Sketches(_Part):
     TYPES = ("string", "int", "float", "binary")
     FUNCTIONS = (("", 0), ("", 1), ("", 2), ("", 3))
 
-    def _cells(self, value: Any, number: int) -> tuple[Any, ...]:
+    def _encode_value(self, value: Any, number: int) -> tuple[Any, ...]:
         kind = type(value)
         if kind is str or kind is float:
             return (value, None, None, None) if kind is str else (None, None, value, None)
@@ -285,7 +285,7 @@ _ENCODINGS: dict[str, type[_Part]] = {
 }
 
 
-def _loaded(collected: list[str]) -> list[Any]:
+def _unpickle_collected(collected: list[str]) -> list[Any]:
     """Unpickles a list collected by the kernels, whose binary elements are base64-encoded."""
     return [loads(base64.b64decode(text)) for text in collected]  # safe to unpickle: mrcore wrote this state
 

@@ -28,7 +28,7 @@ SORTED_BYTES_MAX = 1 << 20
 BLOCK_BYTES_MIN = 4 << 10
 BLOCK_BYTES_MAX = 64 << 10
 RUNS_MAX = 32  # separately for files and for memory; above it, the smaller half of the runs is merged
-BLOCKS_A_RUN = 4  # blocks that a file run may hold in memory during a merge
+BLOCKS_PER_RUN = 4  # blocks that a file run may hold in memory during a merge
 
 
 def time_key(time: int) -> bytes:
@@ -41,7 +41,7 @@ def time_of(key: bytes) -> int:
     return int.from_bytes(key[:8]) + TIME_MIN
 
 
-def border_of(watermark: int) -> bytes | None:
+def key_after_watermark(watermark: int) -> bytes | None:
     """Returns the exclusive upper key bound of the events up to a watermark, or None if there is no bound."""
     return None if watermark == TIME_MAX else time_key(watermark + 1)
 
@@ -62,9 +62,9 @@ class EventQueue:
     def __init__(self, store: int, memory: int, folder: RunFolder, buffers: int = 1) -> None:
         self._store = store
         self._folder = folder
-        self._block_bytes = min(max(memory // (4 * RUNS_MAX * BLOCKS_A_RUN), BLOCK_BYTES_MIN), BLOCK_BYTES_MAX)
+        self._block_bytes = min(max(memory // (4 * RUNS_MAX * BLOCKS_PER_RUN), BLOCK_BYTES_MIN), BLOCK_BYTES_MAX)
         self._sorted_bytes = min(memory // (8 * buffers), SORTED_BYTES_MAX)
-        self._held_max = memory // 2
+        self._spill_threshold = memory // 2
         self.buffers = [RecordBuffer() for _ in range(buffers)]
         self._in_memory: list[Run] = []
         self._in_files: list[Run] = []
@@ -131,7 +131,7 @@ class EventQueue:
     def restore(self, file: RunFile, watermark: int) -> None:
         """Restores a run from a checkpoint, skipping the events up to the watermark."""
         run = Run.in_file(file)
-        border = border_of(watermark)
+        border = key_after_watermark(watermark)
         while take_before([run], limit_of([run], border)):
             pass
         if run.first is not None:
@@ -140,7 +140,7 @@ class EventQueue:
     def _sort(self, buffer: RecordBuffer) -> None:
         """Sorts a buffer into an in-memory run. Then spills or merges the runs if they are too large or too many."""
         self._in_memory.append(Run.in_memory(buffer.take_sorted(self._block_bytes)))
-        if sum([run.size for run in self._in_memory]) > self._held_max:
+        if sum([run.size for run in self._in_memory]) > self._spill_threshold:
             self._spill()
         elif len(self._in_memory) > RUNS_MAX:
             self._in_memory.sort(key=lambda run: -run.size)

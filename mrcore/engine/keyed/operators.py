@@ -13,7 +13,7 @@ from typing import Any
 
 from mrcore.engine.column_names import ORDER, TIMES
 from mrcore.engine.keyed import steps
-from mrcore.engine.keyed.event_queue import EventQueue, border_of, time_of
+from mrcore.engine.keyed.event_queue import EventQueue, key_after_watermark, time_of
 from mrcore.engine.keyed.runs import ARRIVED, RIGHT_ROWS, TIMERS, VALUES_OR_LEFT_ROWS, Run
 from mrcore.engine.keyed.steps import LEFT, RIGHT
 from mrcore.engine.keyed.stores import JoinRows, KeyedValues
@@ -93,7 +93,7 @@ class SortBuffer(EventQueue):
     def is_full(self) -> bool:
         """Whether it would soon spill, and has grown enough since the last release for another one to be worth it."""
         size = self.size
-        return 4 * size >= 3 * self._held_max and 4 * (size - self._size_kept) >= self._held_max
+        return 4 * size >= 3 * self._spill_threshold and 4 * (size - self._size_kept) >= self._spill_threshold
 
     def add(self, number: int, batch: Columns, position: int) -> None:
         """Adds a batch from input ``number``; see :meth:`mrcore.kernels.streaming.event_records.EventWriter.add`."""
@@ -114,7 +114,7 @@ class SortBuffer(EventQueue):
 
     def release(self, watermark: int) -> Iterator[bytes]:
         """Removes the events up to a watermark, and yields them in sorted blocks."""
-        for events, _ in self.take(border_of(watermark)):
+        for events, _ in self.take(key_after_watermark(watermark)):
             yield events
         self._size_kept = self.size
 
@@ -142,7 +142,7 @@ class KeyedOperator(ABC):
         Args:
             released: for each sort buffer, the blocks that it released for this operator's keys.
         """
-        for events, limit in self.timers.take(border_of(watermark), [Run(blocks) for blocks in released]):
+        for events, limit in self.timers.take(key_after_watermark(watermark), [Run(blocks) for blocks in released]):
             yield from self._run(events, limit)
             # Expire state along the way: a drain or a batch job processes all its events in this loop.
             self._advance(time_of(first_key(events)) - 1)

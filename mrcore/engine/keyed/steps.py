@@ -163,10 +163,10 @@ class IntervalJoin(KeyedStep, frozen=True, tag="interval join"):
         return super().describe_state() | {"how": repr(self.how), "its bounds": self._bounds()}
 
     def _bounds(self) -> str:
-        return f"before={_signed(self.before)!r}, after={_signed(self.after)!r}"
+        return f"before={_show_signed_duration(self.before)!r}, after={_show_signed_duration(self.after)!r}"
 
     def __str__(self) -> str:
-        return f"join(on={_paired(self.sides)}, how={self.how!r}, {self._bounds()})"
+        return f"join(on={_show_join_keys(self.sides)}, how={self.how!r}, {self._bounds()})"
 
 
 class AsofJoin(KeyedStep, frozen=True, tag="as-of join"):
@@ -196,7 +196,7 @@ class AsofJoin(KeyedStep, frozen=True, tag="as-of join"):
         tolerance = "" if self.tolerance is None else f", tolerance={show_duration(self.tolerance)!r}"
         exact = "" if self.input_sides[0] == RIGHT else ", allow_exact_matches=False"
         grace = "" if self.grace == TIME_MAX else f", grace={show_duration(self.grace)!r}"
-        return f"join_asof(by={_paired(self.sides)}{tolerance}{exact}{grace})"
+        return f"join_asof(by={_show_join_keys(self.sides)}{tolerance}{exact}{grace})"
 
 
 class TimeOrder(KeyedStep, frozen=True, tag="time order"):
@@ -213,11 +213,11 @@ class TimeOrder(KeyedStep, frozen=True, tag="time order"):
 AnyKeyedStep = Process | IntervalJoin | AsofJoin | TimeOrder
 
 
-def _paired(sides: tuple[Side, ...]) -> str:
+def _show_join_keys(sides: tuple[Side, ...]) -> str:
     """Formats the key columns of a join, as in ``id, user=owner``."""
     pairs = zip(sides[LEFT].key, sides[RIGHT].key, strict=True)
     return ", ".join([left if left == right else f"{left}={right}" for left, right in pairs])
 
 
-def _signed(microseconds: int) -> str:
+def _show_signed_duration(microseconds: int) -> str:
     return show_duration(microseconds) if microseconds >= 0 else f"-{show_duration(-microseconds)}"

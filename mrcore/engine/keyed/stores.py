@@ -41,7 +41,7 @@ BLOCK_BYTES = 4 << 10
 
 INDEX_ENTRY_BYTES = 16
 INDEX_SHARE = 64  # a run's index and its Bloom filter may each use the store's memory divided by this
-FILTER_BYTES_A_KEY = 2  # gives a false positive rate of 1 in 400
+FILTER_BYTES_PER_KEY = 2  # gives a false positive rate of 1 in 400
 WRITTEN_BYTES = 256 << 10  # bytes written per step of a spill
 MERGED_BYTES = 64 << 10  # bytes read from each run per step of a merge
 
@@ -55,7 +55,7 @@ class StoredRun:
     def __init__(self, file: RunFile, index_bytes: int) -> None:
         self.file = file
         self.size = file.segment.raw_bytes
-        filter_bytes = min(FILTER_BYTES_A_KEY * file.segment.records, index_bytes)
+        filter_bytes = min(FILTER_BYTES_PER_KEY * file.segment.records, index_bytes)
         if 4 * filter_bytes < file.segment.records:  # below two bits per key, the filter would reject almost nothing
             filter_bytes = 0
         fail = functools.partial(_fail, file)
@@ -101,11 +101,11 @@ class Store(ABC):
         """Returns the in-memory records that are not yet in a run, and their size in bytes."""
 
     @abstractmethod
-    def _needed(self, records: bytes, expired: int, older: list[HashedRun]) -> bytes:
+    def _live_records(self, records: bytes, expired: int, older: list[HashedRun]) -> bytes:
         """Returns the records that a merge must keep. Within a key, the input is ordered newest run first."""
 
     @abstractmethod
-    def _use_runs(self) -> None:
+    def _publish_runs(self) -> None:
         """Passes the current list of runs to the kernel."""
 
     def checkpoint(self) -> Iterator[StateRun | None]:
@@ -120,13 +120,13 @@ class Store(ABC):
             del names[-count:]
             merging = self._merge(count, names)
             self._merging = merging
-            yield from _unless_finished(merging)
+            yield from _drive_merge(merging)
         yield from names
 
     def restore(self, file: RunFile) -> None:
         """Adds a run file as the newest run. Restore runs in the order in which :meth:`checkpoint` yielded them."""
         self._runs.append(self._indexed(file))
-        self._use_runs()
+        self._publish_runs()
 
     def _spill(self, entries: Entries, size: int) -> None:
         """Writes the entries as a new run, and completes any merge that is in progress or becomes due."""
@@ -145,7 +145,7 @@ class Store(ABC):
         if size:
             blocks = entries.blocks(WRITTEN_BYTES)
             older = [run.index for run in self._runs]
-            records = (self._needed(block, self.expired, older) for block in blocks)
+            records = (self._live_records(block, self.expired, older) for block in blocks)
             if (file := self._folder.write(self._number, records, self._block_bytes(size))) is not None:
                 self.restore(file)
 
@@ -168,15 +168,15 @@ class Store(ABC):
         inputs = self._runs[-count:]
         older = [run.index for run in self._runs[:-count]]
         piece_bytes = min(MERGED_BYTES, self._index_bytes)
-        pieces = merged([Run(_joined(run.file.blocks(), piece_bytes)) for run in reversed(inputs)])
+        pieces = merged([Run(_coalesce_blocks(run.file.blocks(), piece_bytes)) for run in reversed(inputs)])
         # Fixed now: a restart from this checkpoint needs the state that expires during the merge.
         expired = self.expired
-        records = (self._needed(piece, expired, older) for piece in pieces)
+        records = (self._live_records(piece, expired, older) for piece in pieces)
         block_bytes = self._block_bytes(sum([run.size for run in inputs]))
         files: list[RunFile] = []
         yield from self._folder.write_in_slices(self._number, records, block_bytes, files.append)
         self._runs = [*[run for run in self._runs if run not in inputs], *map(self._indexed, files)]
-        self._use_runs()
+        self._publish_runs()
         for run in inputs:
             run.file.discard()
         if names is not None:
@@ -199,7 +199,7 @@ class Store(ABC):
         """Adds a block to the statistics of a run that is being indexed."""
 
 
-def _joined(blocks: Iterator[bytes | memoryview], min_bytes: int) -> Iterator[bytes]:
+def _coalesce_blocks(blocks: Iterator[bytes | memoryview], min_bytes: int) -> Iterator[bytes]:
     """Concatenates small blocks, because the overhead of a merge step equals that of hundreds of records."""
     joined = bytearray()
     for block in blocks:
@@ -210,7 +210,7 @@ def _joined(blocks: Iterator[bytes | memoryview], min_bytes: int) -> Iterator[by
     yield bytes(joined)
 
 
-def _unless_finished(merging: Iterator[None]) -> Iterator[None]:
+def _drive_merge(merging: Iterator[None]) -> Iterator[None]:
     """Yields the steps of a merge, which a spill may finish in the meantime.
 
     Unlike with ``yield from``, dropping this generator does not close the merge.
@@ -232,7 +232,7 @@ class KeyedValues(Store):
         self._keep_tombstones = keep_tombstones
         # A weak reference, because a cycle would keep the table's memory until the next garbage collection.
         spill = weakref.WeakMethod(self._empty_table)
-        self.table = KeyedTable(memory * 7 // 8, lambda: (spill() or _gone)())
+        self.table = KeyedTable(memory * 7 // 8, lambda: (spill() or _raise_store_freed)())
         self._expired = TIME_MIN
 
     def expire(self, time: int) -> None:
@@ -272,13 +272,13 @@ class KeyedValues(Store):
             deletions += run.values.deletions + run.values.tombstones - deleted
         return due
 
-    def _needed(self, records: bytes, expired: int, older: list[HashedRun]) -> bytes:
+    def _live_records(self, records: bytes, expired: int, older: list[HashedRun]) -> bytes:
         return newest_values(records, add(expired, -self._keep), older, add(expired, -self._keep_tombstones))
 
     def _note_block(self, run: StoredRun, block: bytes | memoryview) -> None:
         run.values.add_block(block)
 
-    def _use_runs(self) -> None:
+    def _publish_runs(self) -> None:
         self.table.runs = [run.index for run in reversed(self._runs)]
 
 
@@ -292,7 +292,7 @@ class JoinRows(Store):
     def __init__(self, number: int, keep: int, memory: int, folder: RunFolder) -> None:
         super().__init__(number, memory, folder)
         spill = weakref.WeakMethod(self._drop_slice)
-        self.rows = KeptRows(keep, memory * 7 // 8, lambda: (spill() or _gone)())
+        self.rows = KeptRows(keep, memory * 7 // 8, lambda: (spill() or _raise_store_freed)())
 
     @property
     def size(self) -> int:
@@ -307,7 +307,7 @@ class JoinRows(Store):
         self.rows.advance(watermark)
         if expired := [run for run in self._runs if run.rows.last_time < self.rows.expired]:
             self._runs = [run for run in self._runs if run not in expired]
-            self._use_runs()
+            self._publish_runs()
             for run in expired:
                 run.file.discard()
 
@@ -323,15 +323,15 @@ class JoinRows(Store):
     def _take_unsaved(self) -> tuple[Entries, int]:
         return self.rows.take_unsaved()
 
-    def _needed(self, records: bytes, expired: int, older: list[HashedRun]) -> bytes:
+    def _live_records(self, records: bytes, expired: int, older: list[HashedRun]) -> bytes:
         return rows_from(records, expired)
 
-    def _use_runs(self) -> None:
+    def _publish_runs(self) -> None:
         self.rows.use_runs([run.rows for run in self._runs])
 
     def _note_block(self, run: StoredRun, block: bytes | memoryview) -> None:
         run.rows.add_block(block)
 
 
-def _gone() -> None:
+def _raise_store_freed() -> None:
     raise AssertionError("a kernel requested a spill after its state store was freed")

@@ -502,11 +502,11 @@ def columns_after(columns: tuple[Column, ...], steps: Sequence[RowStep]) -> tupl
     """
     schema = {column.name: column for column in columns}
     for step in steps:
-        take_step(schema, step)
+        apply_to_schema(schema, step)
     return columns if all(isinstance(step, Where | TooLate) for step in steps) else tuple(schema.values())
 
 
-def take_step(schema: dict[str, Column], step: RowStep) -> None:
+def apply_to_schema(schema: dict[str, Column], step: RowStep) -> None:
     """Updates ``schema`` in place to the output schema of a step. Errors are as for :func:`columns_after`."""
     new_columns: Iterable[Column] = ()
     if isinstance(step, Where):
@@ -524,13 +524,13 @@ def take_step(schema: dict[str, Column], step: RowStep) -> None:
         names, kind = (PIECES, "int") if isinstance(step, Pieces) else (BOUNDS, "timestamp")
         new_columns = [Column(name, kind) for name in names]
     elif isinstance(step, Select):
-        new_columns = columns_made(schema, step.columns)
+        new_columns = projected_columns(schema, step.columns)
         if not step.keeps:
             schema.clear()
     schema.update([(column.name, column) for column in new_columns])
 
 
-def columns_made(schema: Mapping[str, Column], assignments: Iterable[tuple[str, Expression]]) -> list[Column]:
+def projected_columns(schema: Mapping[str, Column], assignments: Iterable[tuple[str, Expression]]) -> list[Column]:
     """Returns the output column of each ``(name, expression)``. Errors are as for :func:`columns_after`."""
     from mrcore.engine.expr.expression_types import type_of
 
@@ -571,7 +571,7 @@ def with_last_named(columns: Iterable[Column], steps: Sequence[RowStep]) -> tupl
         step = steps[index]
         if isinstance(step, Select) and step.keeps and index not in followed_by_select:
             rewritten[index] = Select(tuple({**{name: Col(name) for name in schema}, **dict(step.columns)}.items()))
-        take_step(schema, step)
+        apply_to_schema(schema, step)
     return tuple(rewritten)
 
 

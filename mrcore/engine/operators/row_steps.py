@@ -37,7 +37,7 @@ from mrcore.engine.operators.row_spec import RowStep, Select, Where
 from mrcore.engine.operators.value_maps import MAPPED_MIN, VALUE_MAP, bind_value_map, with_value_maps
 from mrcore.errors import BudgetError
 from mrcore.formats.row_form import WIDE_TYPES
-from mrcore.kernels.base.memory import BATCH_ROOM, ROOM, TASK_MEMORY, NoRoom
+from mrcore.kernels.base.memory import BATCH_MEMORY_DEFAULT, BATCH_MEMORY_LIMIT, TASK_MEMORY, BatchTooLargeError
 from mrcore.kernels.expr.compute import Computer
 from mrcore.kernels.values.cell_types import is_cell
 from mrcore.kernels.values.columns import BATCH, Columns
@@ -55,7 +55,7 @@ CONSTANTS_KEPT = 64  # constants with a permanent register; any further ones are
 DAYS_MAX = 719_162  # from 0001-01-01 to 1970-01-01: no date within as many days of 1970 is out of range
 # The operations that check their result for overflow.
 _CHECKED = ("add", "subtract", "multiply", "floor", "absolute", "round", "days_after")
-_OF_CELLS = "cells.call"  # the operation name of any step that reads or writes binary-encoded cells
+_CELL_CALL = "cells.call"  # the operation name of any step that reads or writes binary-encoded cells
 
 
 class RowProgram:
@@ -72,7 +72,7 @@ class RowProgram:
 
     def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, numbered: bool = False) -> None:
         compiled = CompiledSteps(columns, steps, numbered=numbered)
-        self._faults = [step.expression for step in compiled.steps]
+        self._step_expressions = [step.expression for step in compiled.steps]
         self._gives_decimal = [compiled.types[step.out].startswith("decimal") for step in compiled.steps]
         self.may_fail = compiled.may_fail()
         program = [(compiled.operation_of(step), *step[1:-1]) for step in compiled.steps]
@@ -119,14 +119,14 @@ class RowProgram:
     def _run_part(self, part: Columns) -> Columns | None:
         """Runs the program on a slice. If it needs too much memory, halves the row limit and returns None."""
         if part.rows > 1:
-            room = BATCH_ROOM
+            room = BATCH_MEMORY_DEFAULT
         elif self._has_calls:
             room = 0  # the default limit of run()
         else:
             room = sys.maxsize
         try:
             return self.run(part, room)
-        except NoRoom as error:
+        except BatchTooLargeError as error:
             if part.rows > 1:
                 self._rows_max = part.rows // 2
                 return None
@@ -140,27 +140,29 @@ class RowProgram:
 
         Raises:
             OverflowError: an int or date overflowed, or a string is not a number. The message names the expression.
-            NoRoom: computed text or matches exceed ``room`` bytes, by default their share of the task's memory.
+            BatchTooLargeError: computed text or matches exceed ``room`` bytes, by default their share of the task's
+                memory.
         """
-        token = ROOM.set(room or max(BATCH_ROOM, TASK_MEMORY.get() // ROW_SHARE))
+        token = BATCH_MEMORY_LIMIT.set(room or max(BATCH_MEMORY_DEFAULT, TASK_MEMORY.get() // ROW_SHARE))
         try:
             return self._run(columns)
         finally:
-            ROOM.reset(token)
+            BATCH_MEMORY_LIMIT.reset(token)
 
     def _run(self, columns: Columns) -> Columns:
         """Runs the kernel, adds the failing expression to its errors, and reports values that became null."""
         try:
             result = self.computer.run(columns)
         except OverflowError as error:
-            call: Any = self._faults[error.args[0]]
+            call: Any = self._step_expressions[error.args[0]]
             if call.operation in PARSES:
                 raise OverflowError(not_a_number(call, *error.args[1:])) from None
             is_decimal = self._gives_decimal[error.args[0]]
             raise OverflowError(out_of_range(call, *error.args[1:], is_decimal=is_decimal)) from None
         if self.computer.failures:  # date(x) and timestamp(x) fail on the same values, which count once
             failures_by_kind = {
-                kind_of_failures(self._faults[failure[0]]): failure for failure in reversed(self.computer.failures)
+                kind_of_failures(self._step_expressions[failure[0]]): failure
+                for failure in reversed(self.computer.failures)
             }
             for kind, (_, count, first) in failures_by_kind.items():
                 report_failures(kind, count, first)
@@ -178,7 +180,7 @@ def _bound_of(operation: str, a: int, b: int, c: int) -> int:
     return {"multiply": a * b, "remainder": b, "round": 2 * a, "choose": max(b, c)}.get(operation, INT_MAX + 1)
 
 
-def _product(factors: list[int | Lit], kind: str) -> Lit | None:
+def _fold_decimal_product(factors: list[int | Lit], kind: str) -> Lit | None:
     """Constant-folds the product of two literals, as rescaling a decimal creates. Returns None for other factors."""
     a, b = [factor.value if isinstance(factor, Lit) else None for factor in factors]
     return Lit(a * b, kind) if type(a) is int and type(b) is int and abs(a * b) <= INT_MAX and kind != "int" else None
@@ -224,10 +226,10 @@ class CompiledSteps:
         self.constants: list[tuple[int, bool | int | float | str | None]] = []
         self.sets: list[tuple[int, list[Any]]] = []
         self.steps: list[Step] = []
-        self._known: dict[tuple[object, ...], int] = {}
-        self._places = {column.name: index for index, column in enumerate(columns)}
-        self._kinds = {column.name: column.type for column in columns}
-        numbers = [self._new("int")] if numbered else []
+        self._register_cache: dict[tuple[object, ...], int] = {}
+        self._column_registers = {column.name: index for index, column in enumerate(columns)}
+        self._column_types = {column.name: column.type for column in columns}
+        numbers = [self._new_register("int")] if numbered else []
         for register in numbers:
             self._add("number", register, (register,), Lit(0))
         for step in steps:
@@ -238,14 +240,14 @@ class CompiledSteps:
                 continue
             new_registers = {name: self._register(expression, "") for name, expression in step.columns}
             if not step.keeps:
-                self._places = {}
-                self._kinds = {}
-            self._places |= new_registers
-            self._kinds |= {name: self.types[register] for name, register in new_registers.items()}
-        self.results = [*self._places.values(), *numbers]
+                self._column_registers = {}
+                self._column_types = {}
+            self._column_registers |= new_registers
+            self._column_types |= {name: self.types[register] for name, register in new_registers.items()}
+        self.results = [*self._column_registers.values(), *numbers]
         if sum(step.operation.startswith("choose ") for step in self.steps) >= MAPPED_MIN:
             self._map_values()
-        self._take_kept()
+        self._compact_after_filters()
         self._reuse_registers(len(columns))
 
     @property
@@ -260,7 +262,7 @@ class CompiledSteps:
         call: Any = step.expression
         if step.operation == VALUE_MAP:
             return bind_value_map(call, self.types[step.a], self.types[step.out])
-        if step.operation == _OF_CELLS:
+        if step.operation == _CELL_CALL:
             from mrcore.engine.expr.cells_operations import kernel_of
 
             return kernel_of(
@@ -292,7 +294,7 @@ class CompiledSteps:
             kind = self.types[step.a]
             if operation in PARSES or (operation == "to_int" and kind in ("float", "string")):
                 return True
-            if operation == _OF_CELLS:
+            if operation == _CELL_CALL:
                 from mrcore.engine.expr.cells_operations import may_fail
 
                 if may_fail(step.expression):
@@ -315,16 +317,16 @@ class CompiledSteps:
 
     def _register(self, expression: Expression, null_type: str) -> int:
         """Compiles an expression and returns its register. ``null_type``, if set, is the type for an untyped null."""
-        compiled = fold(typed(expression, self._kinds), self._of_leaf, self._of_call)
+        compiled = fold(typed(expression, self._column_types), self._of_leaf, self._of_call)
         return (
             compiled
             if isinstance(compiled, int)
-            else self._constant(compiled, null_type or type_of(expression, self._kinds))
+            else self._constant(compiled, null_type or type_of(expression, self._column_types))
         )
 
     def _of_leaf(self, leaf: Col | Lit) -> int | Lit:
         """Returns a column's register, or a literal unchanged: its use determines the type of a null literal."""
-        return self._places[leaf.name] if isinstance(leaf, Col) else leaf
+        return self._column_registers[leaf.name] if isinstance(leaf, Col) else leaf
 
     def _of_call(self, call: Call, arguments: list[int | Lit]) -> int | Lit:
         """Compiles a call whose arguments are already compiled, and returns its register or a folded literal."""
@@ -340,10 +342,10 @@ class CompiledSteps:
             kind = result_type(call, argument_types, kind)
             if call.operation == ON_CELLS and argument_types[0] == kind:
                 return arguments[0]
-        if call.operation == "multiply" and kind != "float" and (product := _product(arguments, kind)):
+        if call.operation == "multiply" and kind != "float" and (product := _fold_decimal_product(arguments, kind)):
             return product
         if call.operation == IS_IN:
-            argument_types[1], arguments[1] = argument_types[0], self._new(argument_types[0])
+            argument_types[1], arguments[1] = argument_types[0], self._new_register(argument_types[0])
             self.sets.append((len(self.types) - 1, entries_of(call.arguments[1])))
         count = _count_columns(call)
         argument_types, arguments, options = argument_types[:count], arguments[:count], repr(arguments[count:])
@@ -366,11 +368,11 @@ class CompiledSteps:
         )
         name = f"{call.operation} {self.types[registers[-1]]}"
         # Emit a step unless the same call on the same registers has been compiled before.
-        if (name, options, *registers) not in self._known:
-            out = self._new(kind)
-            self._known[name, options, *registers] = out
-            self._add(_OF_CELLS if has_cells else name, out, registers, call)
-        return self._known[name, options, *registers]
+        if (name, options, *registers) not in self._register_cache:
+            out = self._new_register(kind)
+            self._register_cache[name, options, *registers] = out
+            self._add(_CELL_CALL if has_cells else name, out, registers, call)
+        return self._register_cache[name, options, *registers]
 
     def _constant(self, literal: Lit, null_type: str) -> int:
         """Returns a register filled with a literal. ``null_type`` is the type for an untyped null."""
@@ -379,18 +381,18 @@ class CompiledSteps:
             kind = "string" if null_type == "null" else null_type
         value = literal.object if kind == "float" else literal.value
         key = ("literal", kind, repr(value))
-        if key in self._known:
-            return self._known[key]
-        register = self._new(kind)
+        if key in self._register_cache:
+            return self._register_cache[key]
+        register = self._new_register(kind)
         if len(self.constants) < CONSTANTS_KEPT or value is None:
-            self._known[key] = register
+            self._register_cache[key] = register
             self.constants.append((register, value))
         else:
-            self.sets.append((self._new(kind), [value]))
+            self.sets.append((self._new_register(kind), [value]))
             self._add("repeat", register, (register + 1,), literal)
         return register
 
-    def _new(self, kind: str) -> int:
+    def _new_register(self, kind: str) -> int:
         """Allocates a register of type ``kind`` and returns its index."""
         self.types.append(kind)
         return len(self.types) - 1
@@ -401,7 +403,7 @@ class CompiledSteps:
         repeated = {step.out: sets[step.a][0] for step in self.steps if step.operation == "repeat"}
         self.steps = with_value_maps(self.steps, dict(self.constants) | repeated, self.results)
 
-    def _take_kept(self) -> None:
+    def _compact_after_filters(self) -> None:
         """Inserts a ``take`` after each filter (``keep``) for every live register, to drop the rejected rows.
 
         A backward pass tracks which registers are read later. Constants and sets need no compaction.

@@ -10,7 +10,7 @@ import itertools
 import os
 
 from mrcore.engine.parts import Part, open_part
-from mrcore.storage.outputs.part_list import FolderPart, beside, encode_list, part_name
+from mrcore.storage.outputs.part_list import FolderPart, listed_part_path, encode_list, part_name
 from mrcore.storage.outputs.partfile import PartWriter
 
 TYPE_CHECKING = False
@@ -44,4 +44,4 @@ class ListPart(Part):
         if kind is not None:
             for part in self._listed:
                 with contextlib.suppress(FileNotFoundError):
-                    os.unlink(beside(self.path, part))
+                    os.unlink(listed_part_path(self.path, part))

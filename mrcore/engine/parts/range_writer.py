@@ -7,7 +7,7 @@ import os
 
 from mrcore.errors import CorruptionError, OutputExistsError, shown
 from mrcore.kernels.system.process import allocate, start_writeback
-from mrcore.storage.filesystem.files import WRITEBACK_BYTES, open_apart, write_error, writing
+from mrcore.storage.filesystem.files import WRITEBACK_BYTES, open_above_stdio, write_error, writing
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -40,16 +40,16 @@ class RangeWriter:
     def __init__(self, into: FileRange) -> None:
         self._into = into
         self.size = 0
-        self._sent = 0
+        self._writeback_offset = 0
         self._window: mmap.mmap | None = None
         with writing(into.name):
-            self._fd = open_apart(into.path, os.O_RDWR | os.O_NONBLOCK | os.O_NOCTTY)
+            self._fd = open_above_stdio(into.path, os.O_RDWR | os.O_NONBLOCK | os.O_NOCTTY)
             try:
                 status = os.fstat(self._fd)
                 if (status.st_dev, status.st_ino) != (into.device, into.inode):
                     raise OutputExistsError(f"output was replaced: {shown(into.name)}: run the job again")
                 is_allocated = into.size > 0 and allocate(self._fd, into.offset, into.size)
-                self._maps = is_allocated and not 0 < into.writers <= _FEW_WRITERS
+                self._uses_mmap = is_allocated and not 0 < into.writers <= _FEW_WRITERS
             except BaseException:
                 os.close(self._fd)
                 raise
@@ -89,7 +89,7 @@ class RangeWriter:
 
     def _mapped(self) -> mmap.mmap | None:
         """Returns a mapped window positioned at the next byte to write, or None if system calls must be used."""
-        if self._window is None and self._maps:
+        if self._window is None and self._uses_mmap:
             position = self._into.offset + self.size
             start = position - position % mmap.ALLOCATIONGRANULARITY
             stop = min(position - position % _WINDOW_BYTES + _WINDOW_BYTES, self._into.offset + self._into.size)
@@ -99,7 +99,7 @@ class RangeWriter:
                 self._window.seek(position - start)
             except (OSError, ValueError):
                 self._unmap()
-                self._maps = False
+                self._uses_mmap = False
         return self._window
 
     def _unmap(self) -> None:
@@ -114,10 +114,11 @@ class RangeWriter:
             if self._window.tell() < len(self._window):
                 return
             self._unmap()
-        is_due = self.size - self._sent >= WRITEBACK_BYTES or self.size == self._into.size
-        if self._into.is_durable and is_due and self.size > self._sent:  # the driver's fsync then has little to do
-            start_writeback(self._fd, self._into.offset + self._sent, self.size - self._sent)
-            self._sent = self.size
+        is_due = self.size - self._writeback_offset >= WRITEBACK_BYTES or self.size == self._into.size
+        # The driver's fsync then has little to do.
+        if self._into.is_durable and is_due and self.size > self._writeback_offset:
+            start_writeback(self._fd, self._into.offset + self._writeback_offset, self.size - self._writeback_offset)
+            self._writeback_offset = self.size
 
     def _wrong_size(self, size: int) -> CorruptionError:
         into = self._into

@@ -68,7 +68,7 @@ class PipeThrough:
             checks_status=self.check,
         )
         with Program(command, ProgramLog(ctx), f"{ctx.phase} task {ctx.task}", lambda: env.progress(0)) as program:
-            for text in _texts(itertools.chain(firsts, elements)):
+            for text in _encode_line_batches(itertools.chain(firsts, elements)):
                 for lines in program.feed(text):
                     yield from self._split(bytes(lines), is_bytes=is_bytes)
             for lines in program.finish():
@@ -95,7 +95,7 @@ def _with_data_files(words: tuple[str, ...]) -> list[bytes]:
     return list(map(os.fsencode, paths))
 
 
-def _texts(elements: Iterator[Any]) -> Iterator[bytes]:
+def _encode_line_batches(elements: Iterator[Any]) -> Iterator[bytes]:
     """Yields the elements as blocks of lines, adapting the elements per block to reach about ``_BATCH_BYTES``."""
     count = 1
     while batch := list(itertools.islice(elements, count)):

@@ -33,7 +33,7 @@ CHILDREN_GRACE_S = 2.0
 """How long a program's children may keep running after it has exited, as those of ``tee >(...)`` do."""
 _WORKER_MARK = b"MRCORE_WORKER"  # lets the parent of a killed worker find the processes that the worker started
 _PROGRAM_MARK = "MRCORE_PROGRAM"
-_LOOK_S = 0.1  # interval between checks of a silent program
+_POLL_INTERVAL_S = 0.1  # interval between checks of a silent program
 _KILLS_MAX = 1000  # maximum rounds of killing descendants, a millisecond apart
 _COMMAND_CHARS_MAX = 300  # characters of the command shown in an error message
 
@@ -84,11 +84,11 @@ class Program:
         tick: called several times per second; it may raise to stop the program.
 
     Attributes:
-        has_left_input: whether the program closed its input early, so that the remaining input was dropped.
+        closed_input_early: whether the program closed its input early, so that the remaining input was dropped.
     """
 
     def __init__(self, command: Command, log: ProgramLog, task: str, tick: Callable[[], None]) -> None:
-        self.has_left_input = False
+        self.closed_input_early = False
         self._command = command
         self._log = log
         self._task = task
@@ -99,7 +99,7 @@ class Program:
         self._input_fd = -1
         self._process: subprocess.Popen[bytes] | None = None
         self._silent_s = 0.0  # time spent waiting since the program last read or wrote
-        self._next_look = 0.0
+        self._next_check_at = 0.0
         self._exited_at: float | None = None
         self._is_finished = False  # set once no process of the program remains
         self._output: PipeLines
@@ -131,7 +131,7 @@ class Program:
                 pass
             except BrokenPipeError:
                 self._close_input()
-                self.has_left_input = True
+                self.closed_input_early = True
                 yield from self._run_to_end()  # so that a failure is known before the rest of the input is read
                 return
             yield from self._read(may_wait=bool(rest))
@@ -147,7 +147,7 @@ class Program:
     def _start(self) -> None:
         """Creates the three pipes, starts the process, and registers the pipes for polling."""
         command = self._command
-        inherited = {name: value for name, value in os.environb.items() if _is_passed_on(name)}
+        inherited = {name: value for name, value in os.environb.items() if _is_inherited_variable(name)}
         variables = {b"PYTHONHASHSEED": b"0", **inherited, **(command.variables or {})}
         variables[_PROGRAM_MARK.encode()] = self._mark.encode()
         stdin, self._input_fd = self._pipe()
@@ -214,8 +214,8 @@ class Program:
         while not self._has_exited() or self._descendants():
             time.sleep(pause_s)
             self._silent_s += pause_s
-            pause_s = min(2 * pause_s, _LOOK_S)
-            self._look()
+            pause_s = min(2 * pause_s, _POLL_INTERVAL_S)
+            self._check_limits()
         self._is_finished = True
         self._check_status()
 
@@ -224,15 +224,15 @@ class Program:
 
         With ``may_wait``, it blocks for up to one poll interval until there is output or the input is writable.
         """
-        events = self._poll.poll(1000 * _LOOK_S if may_wait else 0)
+        events = self._poll.poll(1000 * _POLL_INTERVAL_S if may_wait else 0)
         if may_wait and not events:
-            self._silent_s += _LOOK_S  # not elapsed time, which also advances while a job is suspended
+            self._silent_s += _POLL_INTERVAL_S  # not elapsed time, which also advances while a job is suspended
         for fd, _ in events:
             if fd == self._errors.fd:
                 self._log.take(bytes(self._lines_of(self._errors)))
             elif fd == self._output.fd and (lines := self._lines_of(self._output)):
                 yield lines
-        self._look()
+        self._check_limits()
 
     def _lines_of(self, pipe: PipeLines) -> memoryview:
         """Reads once from a pipe and returns its complete lines. This resets the inactivity timeout."""
@@ -248,17 +248,17 @@ class Program:
             self._poll.unregister(pipe.fd)
         return lines
 
-    def _look(self) -> None:
+    def _check_limits(self) -> None:
         """Reports progress, and raises if the program logged too much, timed out, or left children running."""
         command = self._command
         if command.log_bytes_max is not None and self._log.logged_bytes > command.log_bytes_max:
             problem = f"wrote more than {show_size(command.log_bytes_max)} to standard error"
             raise self._failure(problem, self._status(), command.remedies.flood)
-        if (now := time.monotonic()) < self._next_look:
+        if (now := time.monotonic()) < self._next_check_at:
             return
-        self._next_look = now + _LOOK_S / 2
+        self._next_check_at = now + _POLL_INTERVAL_S / 2
         self._tick()
-        self._log.tell_status()
+        self._log.report_status()
         if not self._has_exited():
             if 0 < command.timeout_s <= self._silent_s:
                 problem = f"has neither read nor written for {command.timeout_s:g} s"
@@ -360,7 +360,7 @@ def find_program(name: bytes) -> bytes | None:
     return next((path for path in paths if os.path.isfile(path) and os.access(path, os.X_OK)), None)
 
 
-def _is_passed_on(name: bytes) -> bool:
+def _is_inherited_variable(name: bytes) -> bool:
     """Whether the program inherits an environment variable. Most ``MRCORE_`` ones are withheld.
 
     They may hold tokens and object store credentials.

@@ -65,9 +65,9 @@ class ProgramLog:
             _write(text[:remaining])
         self.logged_bytes += len(text)
         self._tail = (self._tail + text[-_TAIL_BYTES:])[-_TAIL_BYTES:]
-        self.tell_status()
+        self.report_status()
 
-    def tell_status(self) -> None:
+    def report_status(self) -> None:
         """Sends a pending status to the driver, at most once per ``_STATUS_INTERVAL_S``."""
         if self._status is not None and time.monotonic() >= self._status_due:
             self._ctx.status(self._status.decode(errors="replace"))
@@ -77,7 +77,7 @@ class ProgramLog:
     def close(self) -> None:
         """Sends any pending status, and writes the tail of a log that was truncated."""
         self._status_due = 0.0
-        self.tell_status()
+        self.report_status()
         if (unwritten := self.logged_bytes - KEPT_BYTES) > len(self._tail):
             _write(b"\n[mrcore: %d bytes of this log are left out]\n" % (unwritten - len(self._tail)))
         if unwritten > 0:

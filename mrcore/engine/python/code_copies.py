@@ -25,7 +25,7 @@ from mrcore.engine.udf.by_value import DEFINITION_TYPES, LimitedFile, ValuePickl
 from mrcore.engine.udf.canonical import address_of
 from mrcore.engine.udf.enum_parts import enum_parts
 from mrcore.engine.udf.installed import LibraryModules
-from mrcore.engine.udf.user_main import found
+from mrcore.engine.udf.user_main import lookup_qualified_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -85,7 +85,7 @@ class _CodePickler(ValuePickler):
     def _definition_parts(self, value: Any) -> Any:
         """Returns the reduce tuple for a user's function or class."""
         name = (value.__module__, value.__qualname__)
-        if found(*name) is value:
+        if lookup_qualified_name(*name) is value:
             self.copies[name] = value
         if not isinstance(value, type):
             self._note_globals(value.__module__, getattr(value, "__globals__", {}))
@@ -126,7 +126,7 @@ class _CodePickler(ValuePickler):
 def _current(name: tuple[str, str]) -> Any:
     """Returns the live definition for a ``(module, qualified name)``, from its module or the running code."""
     assert RUNNING.code is not None
-    in_module = found(*name)
+    in_module = lookup_qualified_name(*name)
     return RUNNING.code.find(*name) if in_module is None else in_module
 
 

@@ -26,8 +26,8 @@ from mrcore.engine.aggregates.list_aggregates import Collect
 from mrcore.engine.aggregates.value_aggregates import Quantile
 from mrcore.engine.operators.program import Shuffle
 from mrcore.engine.python.spelled_sums import is_addition, is_group_sum
-from mrcore.engine.python.user_code import UserErrors, leave_if_forked, raised_by_us, report_second_loop, shown_value
-from mrcore.engine.python.verification import is_tried, tried
+from mrcore.engine.python.user_code import UserErrors, exit_if_forked, raised_by_us, report_second_loop, shown_value
+from mrcore.engine.python.verification import is_verifiable, verify_and_fold
 from mrcore.engine.text.combiner import BUFFER_BYTES, BYPASS_RATIO, TABLE_BYTES
 from mrcore.engine.value_pickles import dumps, loads
 from mrcore.errors import UserCodeError
@@ -82,9 +82,9 @@ class PairStore:
         self.floats = AccumulatorTable() if scheme.floats else None
         self.table: CountTable | None = None
         self.buffer_bytes = 0
-        self.divide(has_table=scheme.table)
+        self.allocate_memory(has_table=scheme.table)
 
-    def divide(self, *, has_table: bool) -> None:
+    def allocate_memory(self, *, has_table: bool) -> None:
         """Adds or drops the int table, and resizes the sort buffer to the remaining memory.
 
         The table must be empty, and so must the buffer if its size changes.
@@ -175,8 +175,8 @@ class Collector:
         self.keys = keys or KeyCodec(key_type)
         self.values = ValueCodec(dumps, loads)
         aggregate = self.shuffle.aggregate
-        self._verify = program.verify and is_tried(self.shuffle)
-        self._is_sum = not self._verify and _is_spelled_sum(self.shuffle)
+        self._verify = program.verify and is_verifiable(self.shuffle)
+        self._is_sum = not self._verify and _combiner_only_adds(self.shuffle)
         has_user_aggregate = type(aggregate) in (Aggregate, Reduce)
         has_user_fold = has_user_aggregate or self.shuffle.combine is not None
         self._leading = None
@@ -186,7 +186,7 @@ class Collector:
         takes_sample = is_sampled and not store.scheme.table and (has_user_fold or not store.has_ranges)
         uses_table = store.scheme.table or (self._leading is not None and not takes_sample)
         if not uses_table and store.buffer_bytes < store.buffer_size(has_table=False):
-            store.divide(has_table=False)
+            store.allocate_memory(has_table=False)
         self.writer = PairWriter(
             self,
             self.keys,
@@ -280,7 +280,7 @@ class Collector:
         else:
             self._write()
         if self.writer.is_uniform and store.has_room_for_table:
-            store.divide(has_table=True)
+            store.allocate_memory(has_table=True)
             self.writer.replace(store.table, store.buffer)
         store.buffer.choose_ranges(self._sample, store.buffer_bytes // RECORD_BYTES)
         store.has_ranges = True
@@ -302,7 +302,7 @@ class Collector:
         if store.table is not None or store.buffer_bytes == store.buffer_size(has_table=False):
             return False
         self._write()
-        store.divide(has_table=False)
+        store.allocate_memory(has_table=False)
         self.writer.replace(None, store.buffer)
         return True
 
@@ -320,7 +320,7 @@ class Collector:
 
     def _write(self) -> None:
         """Writes the sort buffer as sorted runs, applying the combiner to each group, and clears it."""
-        leave_if_forked(self._pid)
+        exit_if_forked(self._pid)
         buffer = self.store.buffer
         self.memory_peak = max(self.memory_peak, self.store.memory_bytes)
         folder = None if self._is_folded() else self._folder()
@@ -384,8 +384,8 @@ class Collector:
         """Folds one group while verifying the user's aggregate or combiner on it."""
         aggregate = self.shuffle.aggregate
         if aggregate is not None:
-            return tried(self.shuffle, key, values, self.ctx, aggregate.fold)
-        return tried(self.shuffle, key, values, self.ctx, lambda values: self._combined(key, values))
+            return verify_and_fold(self.shuffle, key, values, self.ctx, aggregate.fold)
+        return verify_and_fold(self.shuffle, key, values, self.ctx, lambda values: self._combined(key, values))
 
     def _combined(self, key: Any, values: Iterable[Any]) -> Iterator[Any]:
         """Calls the user's ``combine`` on one group, and yields the values of the resulting pairs."""
@@ -394,7 +394,7 @@ class Collector:
         return (value_of(pair, key) for pair in pairs)
 
 
-def _is_spelled_sum(shuffle: Shuffle) -> bool:
+def _combiner_only_adds(shuffle: Shuffle) -> bool:
     """Whether map tasks fold values with a user's function that only adds them."""
     aggregate: object = shuffle.aggregate
     return is_addition(aggregate.function) if type(aggregate) is Reduce else is_group_sum(shuffle.combine)

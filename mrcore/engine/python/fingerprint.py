@@ -169,7 +169,7 @@ class _ObjectWalk(CanonicalHasher):
             self._descriptor(value)
         elif sys.version_info >= (3, 14) and kind is typing.ForwardRef:  # it may hold all globals of its module
             self.head("forward reference", value.__forward_arg__)
-        elif not self.is_met(value):
+        elif not self.hash_if_visited(value):
             self._object(value)
 
     def _is_library(self, value: Any) -> bool:
@@ -190,7 +190,7 @@ class _ObjectWalk(CanonicalHasher):
 
     def _function(self, function: types.FunctionType) -> None:
         """Hashes a function by its code, defaults, closure, referenced globals and attributes."""
-        if self._is_library(function) or self.is_apart(function) or self.is_met(function):
+        if self._is_library(function) or self.hash_in_isolation(function) or self.hash_if_visited(function):
             return
         code = function.__code__
         namespace = function.__globals__
@@ -237,7 +237,7 @@ class _ObjectWalk(CanonicalHasher):
     def _module_use(self, use: _ModuleUse) -> None:
         """Hashes the attributes of a user module that some code may read."""
         namespace = vars(use.module)
-        if self.is_met(use, (namespace.get("__name__"), use.names)):
+        if self.hash_if_visited(use, (namespace.get("__name__"), use.names)):
             return
         attributes = {name: self._used(namespace[name], use.names) for name in use.names if name in namespace}
         attributes = {name: value for name, value in attributes.items() if name not in _MODULE_NAMES}
@@ -276,13 +276,13 @@ class _ObjectWalk(CanonicalHasher):
         self.push([getattr(descriptor, name) for name in names])
 
     def _cell(self, cell: types.CellType) -> None:
-        if not self.is_met(cell):
+        if not self.hash_if_visited(cell):
             self.head("cell")
             self.push([_content(cell)])
 
     def _cached(self, wrapper: Any) -> None:
         """Hashes an ``lru_cache`` wrapper by its function and parameters, ignoring its cached results."""
-        if not self.is_met(wrapper):
+        if not self.hash_if_visited(wrapper):
             parts = {name: getattr(wrapper, name, None) for name in ("__wrapped__", "cache_parameters")}
             self.head("cached")
             self.push([parts["__wrapped__"], parts["cache_parameters"] and sorted(parts["cache_parameters"]().items())])
@@ -291,7 +291,7 @@ class _ObjectWalk(CanonicalHasher):
 
     def _class(self, kind: Any) -> None:
         """Hashes a class by its name, metaclass, bases and attributes."""
-        if self._is_library(kind) or self.is_apart(kind) or self.is_met(kind):
+        if self._is_library(kind) or self.hash_in_isolation(kind) or self.hash_if_visited(kind):
             return
         attributes = {name: value for name, value in vars(kind).items() if name not in _CLASS_NAMES}
         if annotations := annotations_of(kind):
@@ -320,7 +320,7 @@ class _ObjectWalk(CanonicalHasher):
                 self.push([version])
         elif reduced is None:
             attributes = _attributes(value) if can_inspect else {}
-            if kind not in _PLAIN and kind.__module__ not in _BY_ADDRESS:
+            if kind not in _STATELESS_TYPES and kind.__module__ not in _BY_ADDRESS:
                 self.opaque = self.opaque or kind.__qualname__
             self.head("object", len(attributes))
             self.push([kind, *_flattened(attributes)])
@@ -344,24 +344,24 @@ class _ObjectWalk(CanonicalHasher):
             self.push([state.value])
 
     def _mapping(self, mapping: Any) -> None:
-        if not self.is_met(mapping):
+        if not self.hash_if_visited(mapping):
             self.head("mapping")
             self.push([dict(mapping)])
 
     def _view(self, view: Any) -> None:
-        if not self.is_met(view):
+        if not self.hash_if_visited(view):
             self.head(type(view).__name__)
             self.push([list(view)])
 
     def _bytes(self, value: bytearray | memoryview) -> None:
-        if not self.is_met(value):
+        if not self.hash_if_visited(value):
             data = bytes(value) if isinstance(value, memoryview) else value
             self.head(type(value).__name__, len(data))
             self.raw(data)
 
     def _array(self, array: Any) -> None:
         """Hashes a NumPy array by its dtype, shape and content."""
-        if self.is_met(array):
+        if self.hash_if_visited(array):
             return
         dtype = array.dtype
         if dtype.hasobject:
@@ -378,7 +378,7 @@ class _ObjectWalk(CanonicalHasher):
                 self.raw(numpy.ascontiguousarray(array).reshape(-1).view(numpy.uint8))
 
 
-_PLAIN = (
+_STATELESS_TYPES = (
     type(threading.Lock()),
     type(threading.RLock()),
     weakref.ref,

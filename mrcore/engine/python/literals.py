@@ -14,7 +14,7 @@ from mrcore.formats.typed_text import find_named
 from mrcore.kernels.python.output import escape
 
 DIGITS_MAX = 4000  # digits of an int in a literal: by default Python converts no more than 4,300
-SETTLED_DEPTH = 20  # nesting depth down to which sets are rebuilt in canonical order
+CANONICAL_DEPTH_MAX = 20  # nesting depth down to which sets are rebuilt in canonical order
 _PLAIN = (bool, int, float, str, bytes, type(None))
 
 
@@ -56,27 +56,27 @@ def dump_by_name(value: object) -> bytes:
     """
     out = io.BytesIO()
     try:
-        _NamingPickler(out, 5).dump(_settled(value))
+        _NamingPickler(out, 5).dump(_with_canonical_sets(value))
     except Exception:
         return dumps(value)
     return out.getvalue()
 
 
-def _settled(value: Any, ancestors: tuple[Any, ...] = ()) -> Any:
+def _with_canonical_sets(value: Any, ancestors: tuple[Any, ...] = ()) -> Any:
     """Returns an equal value whose sets were filled in a fixed order; the value itself if it has no sets."""
     kind = type(value)
     if kind not in (set, frozenset, tuple, list, dict):
         return value
     # A value that contains itself stays as it is.
-    if len(ancestors) == SETTLED_DEPTH or any(value is ancestor for ancestor in ancestors):
+    if len(ancestors) == CANONICAL_DEPTH_MAX or any(value is ancestor for ancestor in ancestors):
         return value
     ancestors = (*ancestors, value)
     if kind is dict:
-        parts = {key: _settled(part, ancestors) for key, part in value.items()}
+        parts = {key: _with_canonical_sets(part, ancestors) for key, part in value.items()}
         return parts if any(parts[key] is not part for key, part in value.items()) else value
     if kind in (set, frozenset):
-        return kind(sorted((_settled(part, ancestors) for part in value), key=dump_by_name))
-    items = [_settled(part, ancestors) for part in value]
+        return kind(sorted((_with_canonical_sets(part, ancestors) for part in value), key=dump_by_name))
+    items = [_with_canonical_sets(part, ancestors) for part in value]
     return kind(items) if any(new is not old for new, old in zip(items, value, strict=True)) else value
 
 

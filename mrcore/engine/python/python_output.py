@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import os
 
-from mrcore.engine.python.user_code import Enough, leave_if_forked
+from mrcore.engine.python.user_code import Enough, exit_if_forked
 from mrcore.engine.value_pickles import dumps, loads
 from mrcore.kernels.python.codec import ValueCodec
 from mrcore.kernels.python.output import Output
@@ -86,10 +86,10 @@ class PythonOutput:
         self.part.records = self.sink.blocks
 
     def _flush(self) -> None:
-        leave_if_forked(self._pid)
+        exit_if_forked(self._pid)
         self.sink.finish()
 
 
 def _write(part: Part, pid: int, data: memoryview) -> None:
-    leave_if_forked(pid)  # a process that a function has forked shares the file
+    exit_if_forked(pid)  # a process that a function has forked shares the file
     part.write(data)

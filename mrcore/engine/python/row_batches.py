@@ -22,7 +22,7 @@ from mrcore.formats.arrow.arrow_arrays import (
 from mrcore.formats.arrow.arrow_library import import_pyarrow, size_of
 from mrcore.formats.arrow.arrow_types import schema_of, type_of_array
 from mrcore.formats.arrow.kept_columns import restored_texts, restored_values
-from mrcore.formats.arrow.record_batches import batch_of_rows, table_made
+from mrcore.formats.arrow.record_batches import batch_of_rows, result_to_table
 from mrcore.formats.json.json_text import json_normalizer
 from mrcore.formats.row_form import JsonLines, logical_column
 from mrcore.kernels.python.pairs import ElementFeed
@@ -90,7 +90,7 @@ class RowBatches:
         self._columns = Columns([native_type(column.type) for column in code.made])
         # Passed as text.
         self._nested = [] if code.as_stored else [kept for kept in code.kept if kept.given.type == "json"]
-        self._made = tuple(map(logical_column, code.made))
+        self._output_columns = tuple(map(logical_column, code.made))
         texts = [index for index, column in enumerate(code.made) if column.type == JSON_TEXT]
         self._normalizers = {index: json_normalizer() for index in texts}
         self._nulls = source.form.nulls if source and isinstance(source.form, JsonLines) else ()
@@ -178,7 +178,7 @@ class RowBatches:
             return
         self._cell[0] = self.offset
         self.records += batch.num_rows
-        for result in table_made(self._code.function(batch), self._made).to_batches():
+        for result in result_to_table(self._code.function(batch), self._output_columns).to_batches():
             if self._taker is None:
                 self._feed.feed(self._rows_of(result, batch))
             else:

@@ -14,7 +14,7 @@ from mrcore.engine.operators.row_spec import Select, Where, columns_after
 from mrcore.engine.operators.row_steps import RowProgram
 from mrcore.engine.python.record_progress import RecordProgress, SteppedElementFeed
 from mrcore.formats.row_form import Column, JsonLines
-from mrcore.kernels.base.memory import NoRoom
+from mrcore.kernels.base.memory import BatchTooLargeError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -61,17 +61,17 @@ class RowFeed:
         self._steps = steps
         self._inner = [column.name for column in feeding.hidden]
         names = [column.name for column in columns_after(columns, steps) if column.name not in inner]
-        self._may_have_more = source.whole and isinstance(source.form, JsonLines)
-        if self._may_have_more:  # the last column holds the lines with extra keys
+        self._may_have_extra_keys = source.whole and isinstance(source.form, JsonLines)
+        if self._may_have_extra_keys:  # the last column holds the lines with extra keys
             columns = (*columns, Column("", "json"))
-        if self._may_have_more or inner:
+        if self._may_have_extra_keys or inner:
             steps = (*steps, Select(tuple([(name, Col(name)) for name in names])))
         self._program = RowProgram(columns, steps, numbered=True)
         self._names = (*names, None)
         self._all = SteppedElementFeed(chain, progress, cell=cell)
         self._rest = SteppedElementFeed(rest, progress, cell=cell)
         self._last = self._all
-        self._left_out = 0
+        self._filtered_rows = 0
 
     @property
     def skip(self) -> Set[int] | None:
@@ -91,7 +91,7 @@ class RowFeed:
     @property
     def records(self) -> int:
         """The number of input rows, including those that native filters dropped."""
-        return self._all.records + self._rest.records + self._left_out
+        return self._all.records + self._rest.records + self._filtered_rows
 
     @property
     def rejected_rows(self) -> int:
@@ -127,9 +127,9 @@ class RowFeed:
                     del row[name]
             self._all.feed(rows, starts)
             return
-        self._left_out += columns.rows
+        self._filtered_rows += columns.rows
         for output_rows in computed:
-            self._left_out -= len(output_rows)
+            self._filtered_rows -= len(output_rows)
             self._last = self._rest
             positions = reader.places()
             self._rest.feed(output_rows, [positions[row.pop(None)] for row in output_rows])
@@ -139,7 +139,7 @@ class RowFeed:
 
         Each row has its index in the input batch under the key None.
         """
-        if self._may_have_more and columns.text(columns.count - 1):
+        if self._may_have_extra_keys and columns.text(columns.count - 1):
             return None
         try:
             output = self._program.run(columns)
@@ -149,5 +149,5 @@ class RowFeed:
             )
             return list(chunks) if "json" in output.types else chunks  # JSON errors must occur before any row is fed
         # Python gives better errors, and needs memory for only one row.
-        except (OverflowError, msgspec.DecodeError, NoRoom):
+        except (OverflowError, msgspec.DecodeError, BatchTooLargeError):
             return None

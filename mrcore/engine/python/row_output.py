@@ -62,14 +62,14 @@ class RowTaker:
     ) -> None:
         input_columns = source.columns
         steps = doing.steps
-        self._may_have_more = source.whole and isinstance(source.form, JsonLines)
-        if self._may_have_more:  # the last column holds the lines with extra keys
+        self._may_have_extra_keys = source.whole and isinstance(source.form, JsonLines)
+        if self._may_have_extra_keys:  # the last column holds the lines with extra keys
             projection = [(column.name, Col(column.name)) for column in columns_after(input_columns, steps)]
             input_columns = (*input_columns, Column("", "json"))
             steps = (*steps, Select(tuple(projection)))
         self._pipeline = pipeline_of(input_columns, steps, source.sides, tables, env)
         self._has_tables = any(isinstance(step, Lookup) and step.how != FILTER for step in steps)
-        self._is_tried = self._pipeline.fails_late and bool(source.skips) and not self._has_tables
+        self._needs_dry_run = self._pipeline.fails_late and bool(source.skips) and not self._has_tables
         self._take = take
         self._ctx = ctx
         self._results = [column.name for column in columns_after(input_columns, steps)]
@@ -102,11 +102,11 @@ class RowTaker:
     def take(self, columns: Columns) -> bool:
         """Processes a batch natively. Returns False, with nothing written, if it must fall back to Python."""
         drops_extra_keys = self._ctx is not None and self._ctx.other_key
-        if self._may_have_more and not drops_extra_keys and columns.text(columns.count - 1):
+        if self._may_have_extra_keys and not drops_extra_keys and columns.text(columns.count - 1):
             return False
         if self._carried is not None and columns.text(self._carried):
             return False
-        if self._is_tried and self._pipeline.fails_on(columns):  # the Python steps can skip the failing rows
+        if self._needs_dry_run and self._pipeline.fails_on(columns):  # the Python steps can skip the failing rows
             return False
         rows = columns.rows
         has_output = False
@@ -176,7 +176,7 @@ def _write_folders(
             folder_pipeline = pipeline
             # The batch spans several directories, so filter it for the rows of this one.
             if values is not None:
-                steps = [Where(_same(Col(name), value)) for name, value in zip(by, values, strict=True)]
+                steps = [Where(_null_safe_equal(Col(name), value)) for name, value in zip(by, values, strict=True)]
                 folder_pipeline = RowPipeline(writing.columns, (*steps, *writing.steps))
             for batch in folder_pipeline.run(groups.columns):
                 write(batch)
@@ -198,7 +198,7 @@ def _folders_in(columns: Columns, writing: RowWriting, by: tuple[str, ...]) -> d
     return values_by_folder
 
 
-def _same(column: Col, value: Any) -> Expression:
+def _null_safe_equal(column: Col, value: Any) -> Expression:
     """Returns the condition that a column equals a value, where null equals null."""
     literal = literal_of(value)
     assert literal is not None  # the value comes from a column

@@ -15,8 +15,8 @@ import queue
 import signal
 import threading
 
-from mrcore.engine.interruption import ASKING
-from mrcore.engine.python.user_code import Enough, leave_if_forked
+from mrcore.engine.interruption import TERMINATION_SIGNALS
+from mrcore.engine.python.user_code import Enough, exit_if_forked
 from mrcore.kernels.python.pull import ScanBuffer
 from mrcore.storage.filesystem.files import open_directory, return_to
 
@@ -75,7 +75,7 @@ class ScanThread:
 
     def _resume(self) -> bool:
         """Lets the scan run until it pauses or ends. Returns False if it had ended before."""
-        leave_if_forked(self._pid)  # a child process has no such thread
+        exit_if_forked(self._pid)  # a child process has no such thread
         if self._is_closed:
             return False
         self._progress(self._unreported_bytes)
@@ -126,7 +126,8 @@ class ScanThread:
             raise Enough
 
     def _run(self) -> None:
-        signal.pthread_sigmask(signal.SIG_BLOCK, ASKING)  # so that these signals wake the thread that handles them
+        # So that these signals wake the thread that handles them.
+        signal.pthread_sigmask(signal.SIG_BLOCK, TERMINATION_SIGNALS)
         try:
             self._read = self._scan()
         except BaseException as error:  # the task's thread raises it

@@ -62,13 +62,13 @@ def group_samples(samples: Iterable[KeySample], order: KeyOrder, key_type: str) 
             key = codec.key_of(data[PREFIX_BYTES:])
         except CorruptionError:
             continue
-        group = data[:PREFIX_BYTES] + _first_bytes(key[: order.grouping_fields], order.descending)
+        group = data[:PREFIX_BYTES] + _encoded_prefix(key[: order.grouping_fields], order.descending)
         assert data.startswith(group), key
         groups.append((partition, group, weight))
     return groups
 
 
-def _first_bytes(fields: tuple[Any, ...], descending: tuple[bool, ...]) -> bytes:
+def _encoded_prefix(fields: tuple[Any, ...], descending: tuple[bool, ...]) -> bytes:
     """Returns the encoded prefix of all keys that start with these fields."""
     if not any(descending):
         return KeyCodec().bytes_of(fields)

@@ -54,12 +54,12 @@ class InitialState:
         roots = (getattr(self.teardown, "__func__", self.teardown), type(getattr(self.teardown, "__self__", None)))
         persistent = Snapshot(roots, _MEMBERS_MAX, only_mentioned=True).contents()
         return any(
-            location in persistent and _has_other_data(location[1], content, self._contents.get(location, []))
+            location in persistent and _has_changed_data(location[1], content, self._contents.get(location, []))
             for location, content in _reached_by(self.teardown).items()
         )
 
 
-def _has_other_data(name: str, now: list[object], before: list[object]) -> bool:
+def _has_changed_data(name: str, now: list[object], before: list[object]) -> bool:
     """Whether the accumulated data in a variable, or in a container if ``name`` is empty, has changed.
 
     Only values that support ``+`` or ``|`` count as data, such as numbers, strings, arrays and sets. A newly registered

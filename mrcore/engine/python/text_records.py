@@ -5,7 +5,7 @@ from __future__ import annotations
 from mrcore.engine.operators.program import BatchFunction
 from mrcore.engine.text.combiner import WINDOW
 from mrcore.engine.text.keys import KeyFeed, table_keys
-from mrcore.formats.text.encodings import BOM, is_signed
+from mrcore.formats.text.encodings import BOM, is_utf8_sig
 from mrcore.kernels.python.pairs import RecordFeed
 
 TYPE_CHECKING = False
@@ -59,7 +59,7 @@ def record_steps(program: Program, ctx: Context) -> tuple[Step, ...]:
 
 def _is_signed(program: Program) -> bool:
     """Whether the program's encoding is ``utf-8-sig``, whose files may start with a byte order mark."""
-    return program.encoding is not None and is_signed(program.encoding)
+    return program.encoding is not None and is_utf8_sig(program.encoding)
 
 
 class RecordSink:

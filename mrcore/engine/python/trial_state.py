@@ -89,7 +89,7 @@ class Snapshot:
         names = self.names if only_mentioned and "globals" not in self.names else None
         for namespace in self._namespaces.values():
             before = {name: value for name, value in namespace.items() if names is None or name in names}
-            self._keep(_restore_globals, namespace, names, before)
+            self._add_restorer(_restore_globals, namespace, names, before)
 
     def restore(self) -> None:
         """Restores every saved value to its content at the time of the snapshot."""
@@ -119,7 +119,7 @@ class Snapshot:
             value for value in values if type(value) not in _ATOMS and address_of(value) not in self._visited
         ]
 
-    def _keep(self, restorer: Callable[..., None], *arguments: object) -> None:
+    def _add_restorer(self, restorer: Callable[..., None], *arguments: object) -> None:
         """Saves a call that restores one value. The value must be the first argument, and its content the last."""
         self._restorers.append(functools.partial(restorer, *arguments))
 
@@ -138,7 +138,7 @@ class Snapshot:
             self._follow(value.co_consts)
         elif kind is types.CellType:
             content = _content_of(value)
-            self._keep(_restore_cell, value, content)
+            self._add_restorer(_restore_cell, value, content)
             self._follow([content])
         elif kind is types.MethodType:
             self._follow([value.__func__, value.__self__])
@@ -174,7 +174,7 @@ class Snapshot:
 
     def _visit_cached(self, wrapper: Any) -> None:
         if self._is_users(wrapper.__module__):
-            self._keep(_restore_cache, wrapper, wrapper.cache_info().misses)
+            self._add_restorer(_restore_cache, wrapper, wrapper.cache_info().misses)
             self._follow([wrapper.__wrapped__])
             self._follow_members(_cached_results(wrapper))
 
@@ -185,7 +185,7 @@ class Snapshot:
     def _visit_class(self, kind: type) -> None:
         if self._is_users(kind.__module__):
             attributes = dict(vars(kind))
-            self._keep(_restore_class, kind, attributes)
+            self._add_restorer(_restore_class, kind, attributes)
             self._follow([*kind.__bases__, type(kind)])
             # These tables belong to the enum module, which adds combinations of flags to them.
             self._follow([value for name, value in attributes.items() if not name.endswith("member_map_")])
@@ -204,13 +204,13 @@ class Snapshot:
             if issubclass(kind, base):
                 keys = list(base.keys(value))
                 values = list(base.values(value))
-                self._keep(_restore_mapping, value, base, keys, values)
+                self._add_restorer(_restore_mapping, value, base, keys, values)
                 self._follow_members(values)
                 return
         for collection in (list, set, collections.deque):
             if issubclass(kind, collection):
                 members = list(collection.__iter__(value))
-                self._keep(_restore_collection, value, collection, members)
+                self._add_restorer(_restore_collection, value, collection, members)
                 self._follow_members(members)
 
     def _visit_array(self, value: Any) -> None:
@@ -219,7 +219,7 @@ class Snapshot:
             return
         with contextlib.suppress(TypeError, ValueError), memoryview(value) as view:  # some types have no buffer
             if not view.readonly and view.c_contiguous and view.nbytes <= _ARRAY_BYTES_MAX and "O" not in view.format:
-                self._keep(_restore_array, value, view.tobytes())
+                self._add_restorer(_restore_array, value, view.tobytes())
 
     def _visit_object(self, value: object) -> None:
         self._follow([type(value)])
@@ -229,7 +229,7 @@ class Snapshot:
             for slot in vars(base).values() if "__slots__" in vars(base) else ():
                 if type(slot) is types.MemberDescriptorType:
                     content = _slot_content(slot, value)
-                    self._keep(_restore_slot, value, slot, content)
+                    self._add_restorer(_restore_slot, value, slot, content)
                     self._follow([content])
 
 

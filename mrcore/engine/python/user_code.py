@@ -16,7 +16,7 @@ from typing import Any
 from mrcore.base.findings import Kind, report
 from mrcore.base.terminal import escape_controls
 from mrcore.engine.expr.expressions import RefusedValue
-from mrcore.engine.interruption import Interrupted, take_no_notice
+from mrcore.engine.interruption import Interrupted, noop_signal_handler
 from mrcore.engine.python.user_remedies import remedy_for
 from mrcore.errors import BadRecordError, BudgetError, DiskFullError, MrcoreError, UserCodeError, plain_text, shown
 from mrcore.kernels.base.memory import others_limit
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from mrcore.engine.context import Context
     from mrcore.engine.record_page import Record
 
-OURS = os.path.abspath(os.path.join(__file__, "../../..")) + os.sep
+PACKAGE_DIRECTORY = os.path.abspath(os.path.join(__file__, "../../..")) + os.sep
 TEXT_MAX = 500  # characters of an exception's text
 TRACEBACK_MAX = 20_000  # characters; a longer traceback loses its middle, since it ends with the message
 _SECOND_LOOP = Kind(
@@ -95,10 +95,10 @@ class UserErrors:
             # Those two indicate a bug in the user's code.
             case MrcoreError() if not isinstance(error, TypeError | AttributeError):
                 if type(error).__module__.partition(".")[0] != "mrcore":  # the user derived its class from ours
-                    raise _wrapped(error, _said(error), where, record) from error
+                    raise _wrapped(error, _describe_exception(error), where, record) from error
             case KeyboardInterrupt():
-                if not _is_to_stop(error):
-                    raise _wrapped(error, _said(error), where, record) from error
+                if not _is_stop_request(error):
+                    raise _wrapped(error, _describe_exception(error), where, record) from error
             case YieldError():
                 source_line = "" if error.place is None else " at {} line {}, in {}".format(*error.place)
                 location = self._position() if error.is_task_independent else where()
@@ -121,12 +121,12 @@ class UserErrors:
                 remedy = "request more in resources" if others_limit() else "lower -j"
                 raise _wrapped(error, text, where, record, f"{remedy}, or keep less in memory") from error
             case OSError(errno=errno.ENOSPC | errno.EDQUOT):  # not caused by the record, and not worth a retry
-                raise DiskFullError(f"no space left for user code: {_said(error)}: {where()}") from error
+                raise DiskFullError(f"no space left for user code: {_describe_exception(error)}: {where()}") from error
             case SystemExit():
                 problem = f"user code called exit({shown_value(error.code)})"
                 raise _wrapped(error, problem, where, record) from error
             case _:
-                raise _wrapped(error, _said(error), where, record, _remedy(error, where())) from error
+                raise _wrapped(error, _describe_exception(error), where, record, _remedy(error, where())) from error
 
 
 class UserCode(UserErrors):
@@ -144,7 +144,7 @@ class UserCode(UserErrors):
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
         try:
-            leave_if_forked(self._pid, error)
+            exit_if_forked(self._pid, error)
             if error is not None:
                 self._raise_for(error)
         finally:
@@ -168,7 +168,7 @@ def set_up(setup: Callable[[Any], Any] | None, ctx: Context) -> None:
         raise YieldError("setup() cannot yield or await: yield in map() or teardown()")
 
 
-def leave_if_forked(task_pid: int, error: BaseException | None = None) -> None:
+def exit_if_forked(task_pid: int, error: BaseException | None = None) -> None:
     """Exits if this is a forked child of the process ``task_pid``, with an exit status derived from ``error``."""
     if os.getpid() == task_pid:
         return
@@ -190,13 +190,13 @@ def shown_value(value: object) -> str:
     return shown(text[:TEXT_MAX])
 
 
-def _said(error: BaseException) -> str:
+def _describe_exception(error: BaseException) -> str:
     """Returns an exception's type and text; if it has no text, its type and where it was raised."""
     name = type(error).__name__
     try:
         text = shown(str(error)[:TEXT_MAX])
     except BaseException as raised:  # raised by its own __str__, perhaps SystemExit
-        if _is_to_stop(raised):
+        if _is_stop_request(raised):
             raise
         text = "(no message)"
     if text.strip():
@@ -210,20 +210,22 @@ def _said(error: BaseException) -> str:
     return f"{name} at {shown(code.co_filename)} line {last.tb_lineno}, in {shown(code.co_name)}"
 
 
-def _is_to_stop(error: BaseException) -> bool:
+def _is_stop_request(error: BaseException) -> bool:
     """Whether the exception asks this process to stop: the attempt is interrupted, or it is Ctrl-C outside a worker."""
-    is_ignored = signal.getsignal(signal.SIGINT) in (signal.SIG_IGN, take_no_notice)
+    is_ignored = signal.getsignal(signal.SIGINT) in (signal.SIG_IGN, noop_signal_handler)
     return isinstance(error, Interrupted) or (isinstance(error, KeyboardInterrupt) and not is_ignored)
 
 
 def _remedy(error: BaseException, place: str) -> str:
     """Returns the advice for a user's exception, with a specific remedy if it is a known mistake."""
-    first = _first_of_user(error)
-    remedy = remedy_for(_said(error), place, None if first is None else list(first.tb_frame.f_locals.values()))
+    first = _first_user_frame(error)
+    remedy = remedy_for(
+        _describe_exception(error), place, None if first is None else list(first.tb_frame.f_locals.values())
+    )
     return "see its traceback" if remedy is None else f"{remedy}: see its traceback"
 
 
-def _first_of_user(error: BaseException) -> TracebackType | None:
+def _first_user_frame(error: BaseException) -> TracebackType | None:
     """Returns an exception's traceback from the user's function on; None if all its frames are mrcore's."""
     first = _traceback_of(error)
     while first is not None and _is_ours(first):
@@ -256,11 +258,11 @@ def user_traceback(error: BaseException) -> str:
     """Returns an exception as Python prints it, without the frames of mrcore above those of the user."""
     import traceback
 
-    first = _first_of_user(error)
+    first = _first_user_frame(error)
     try:
         lines = traceback.format_exception(type(error), error, first)
     except BaseException as raised:  # raised by the exception's own methods
-        if _is_to_stop(raised):
+        if _is_stop_request(raised):
             raise
         lines = [*traceback.format_tb(first), type(error).__name__, "\n"]
     text = escape_controls(plain_text("".join(lines).rstrip("\n")))  # it may quote data
@@ -279,4 +281,4 @@ def raised_by_us(error: BaseException) -> bool:
 def _is_ours(frame: TracebackType) -> bool:
     """Whether a traceback entry is in mrcore's code or in a Cython module."""
     name = frame.tb_frame.f_code.co_filename
-    return name.startswith((OURS, "mrcore/")) or name.endswith(".pyx")
+    return name.startswith((PACKAGE_DIRECTORY, "mrcore/")) or name.endswith(".pyx")

@@ -33,13 +33,13 @@ STATES_MAX = 1000  # states that a reduce task holds while it looks for samples
 SHOWN_MAX = 300  # characters of a value in a counterexample
 
 
-def is_tried(shuffle: Shuffle) -> bool:
+def is_verifiable(shuffle: Shuffle) -> bool:
     """Whether the shuffle has a user-defined aggregate or combiner that can be verified."""
     aggregate: object = shuffle.aggregate  # mrcore's own aggregates need no test
     return isinstance(aggregate, Aggregate | Reduce) or shuffle.combine is not None
 
 
-def tried(
+def verify_and_fold(
     shuffle: Shuffle, key: Any, values: Iterable[Any], ctx: Context, fold: Callable[[Iterator[Any]], Iterable[Any]]
 ) -> Iterator[Any]:
     """Verifies the combiner on a group's first values. Yields them as a sample, then ``fold`` of all values.
@@ -105,7 +105,7 @@ def _check_combine(shuffle: Shuffle, key: Any, sample: list[Any], ctx: Context) 
     for cut in range(1, len(sample)):
         split_result = reduced(combined(sample[:cut]) + combined(sample[cut:]))
         if not _same(expected, split_result, exact=True):
-            raise _broken(
+            raise _violation_error(
                 "combine() is not associative",
                 key,
                 f"the values {_show(sample)} give {_show(expected)} at once, but {_show(sample[:cut])} and "
@@ -113,7 +113,7 @@ def _check_combine(shuffle: Shuffle, key: Any, sample: list[Any], ctx: Context) 
             )
     once = combined(sample)
     if not _same(expected, twice := reduced(once), exact=True):
-        raise _broken(
+        raise _violation_error(
             "combine() is not associative",
             key,
             f"the values {_show(sample)} give {_show(expected)}, but running combine() again on its own output, "
@@ -137,7 +137,7 @@ def _check_aggregate(aggregate: Aggregate | Reduce, key: Any, sample: list[Any])
         b = state(sample[cut:])
         split_result = finish(merge(a, b))
         if not _same(expected, split_result, exact=aggregate.exact):
-            raise _broken(
+            raise _violation_error(
                 "the aggregate is not associative",
                 key,
                 f"the values {_show(sample)} give {_show(expected)} at once, but {_show(sample[:cut])} and "
@@ -146,7 +146,7 @@ def _check_aggregate(aggregate: Aggregate | Reduce, key: Any, sample: list[Any])
         if aggregate.commutative and not _same(
             split_result, swapped_result := finish(merge(b, a)), exact=aggregate.exact
         ):
-            raise _broken(
+            raise _violation_error(
                 "the aggregate is not commutative",
                 key,
                 f"{_show(a)} and {_show(b)} merge to {_show(split_result)}, but in reverse order to "
@@ -155,7 +155,7 @@ def _check_aggregate(aggregate: Aggregate | Reduce, key: Any, sample: list[Any])
     if len(sample) > 2:
         _check_one_by_one(aggregate, key, sample, expected, finish, merge, [state([value]) for value in sample])
     if aggregate.idempotent and not _same(finish(merge(state(sample), state(sample))), expected, exact=aggregate.exact):
-        raise _broken(
+        raise _violation_error(
             "the aggregate is not idempotent",
             key,
             f"{_show(state(sample))} merged with itself gives {_show(finish(merge(state(sample), state(sample))))}, "
@@ -177,7 +177,7 @@ def _check_one_by_one(
     right_fold = functools.reduce(lambda later, state: merge(state, later), reversed(states))
     for order, merged in (("first", left_fold), ("last", right_fold)):
         if not _same(expected, actual := finish(merged), exact=aggregate.exact):
-            raise _broken(
+            raise _violation_error(
                 "the aggregate is not associative",
                 key,
                 f"the values {_show(sample)} give {_show(expected)} at once, but merged one by one from the {order} "
@@ -201,5 +201,5 @@ def _show(value: Any) -> str:
     return text if len(text) <= SHOWN_MAX else text[:SHOWN_MAX] + "..."
 
 
-def _broken(problem: str, key: Any, counterexample: str) -> UserCodeError:
+def _violation_error(problem: str, key: Any, counterexample: str) -> UserCodeError:
     return UserCodeError(f"{problem}: key {_show(key)}: {counterexample}: fix or remove the function")

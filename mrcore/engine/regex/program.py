@@ -74,7 +74,7 @@ class _Compiler:
             for node in branch:
                 self.add_node(node)
             jumps.append(self.add(JUMP))
-            self._end_split(split, is_lazy=False)
+            self._patch_split(split, is_lazy=False)
         for node in group.branches[-1]:
             self.add_node(node)
         for jump in jumps:
@@ -102,9 +102,9 @@ class _Compiler:
         if repeat.most is None:
             self.add(JUMP, splits[0])
         for split in splits:
-            self._end_split(split, is_lazy=repeat.is_lazy)
+            self._patch_split(split, is_lazy=repeat.is_lazy)
 
-    def _end_split(self, split: int, *, is_lazy: bool) -> None:
+    def _patch_split(self, split: int, *, is_lazy: bool) -> None:
         """Sets the two targets of the SPLIT at index ``split``: its body, and the next instruction to be emitted.
 
         The body is tried first, unless ``is_lazy`` is set.

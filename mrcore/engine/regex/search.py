@@ -2,7 +2,7 @@
 
 Characters that belong to exactly the same character sets of a pattern form an equivalence class, which is represented
 by one *symbol*. The kernel translates text into symbols. RE2 or ``re`` then matches them against the pattern as
-:meth:`Search.written` rewrites it over symbols. The meaning of ``\\w`` or ``(?i)`` therefore depends only on the
+:meth:`Search.symbol_pattern` rewrites it over symbols. The meaning of ``\\w`` or ``(?i)`` therefore depends only on the
 pattern's dialect, not on the library that does the matching.
 """
 
@@ -37,10 +37,10 @@ if TYPE_CHECKING:
     from mrcore.kernels.expr.matcher import Answer
 
 STEPS_MAX = 1 << 20  # ``re`` may replace RE2 only if its worst case on a text is at most this many backtracking steps
-FEW = 16  # ``re`` matches this many texts in the time of one pyarrow call
-FEW_IN_ALL = 20_000  # ``re`` matches this many texts in the time that importing pyarrow takes
+RE_TEXTS_PER_CALL_MAX = 16  # ``re`` matches this many texts in the time of one pyarrow call
+RE_TEXTS_TOTAL_MAX = 20_000  # ``re`` matches this many texts in the time that importing pyarrow takes
 MISSES_MAX = 200  # the number of misses after which the kernel checks whether its shape cache pays off
-SHORT = 1000  # the longest text, in symbols, in which ``re`` may search for multiple matches
+RE_TEXT_LENGTH_MAX = 1000  # the longest text, in symbols, in which ``re`` may search for multiple matches
 # The code points used as symbols once ASCII is exhausted. In ``re``, \w matches the first range but not the second.
 _WIDE_WORDS = range(0x4E00, 0xA000)
 _WIDE_OTHERS = range(0xE000, 0xF900)
@@ -68,11 +68,11 @@ def spans_in(value: str, text: str, groups: tuple[int, ...], limit: int = 1) -> 
         The value in UTF-8, and for each match the byte spans of ``groups``.
     """
     data = value.encode(errors="surrogatepass")
-    return data, _kept_matcher(threading.get_ident(), text, groups, limit).spans(data)
+    return data, _cached_matcher(threading.get_ident(), text, groups, limit).spans(data)
 
 
 @functools.lru_cache(256)
-def _kept_matcher(thread: int, text: str, groups: tuple[int, ...], limit: int) -> Matcher:
+def _cached_matcher(thread: int, text: str, groups: tuple[int, ...], limit: int) -> Matcher:
     """Returns a cached matcher. ``thread`` is only part of the cache key, so that threads do not share matchers."""
     return matcher_of(text, groups, limit)
 
@@ -117,7 +117,7 @@ class Search:
         self._has_words = not pattern.anchors.isdisjoint((r"\b", r"\B"))
         self._has_lines = not pattern.anchors.isdisjoint(("$", "(?m:^)", "(?m:$)"))
         # Pairs (before, after): a character of a set in ``after`` may directly follow one of a set in ``before``.
-        self._next: list[tuple[frozenset[int], frozenset[int]]] = []
+        self._follow_pairs: list[tuple[frozenset[int], frozenset[int]]] = []
         # The sets that occur anywhere other than directly under * or +, and the sets directly under *? or +?.
         self._counted = set[int]()
         self._lazy = set[int]()
@@ -130,10 +130,10 @@ class Search:
         self._free = set(range(128)) - {ord("\n")} if self._has_lines else set(range(128))
         self._wide = {True: iter(_WIDE_WORDS), False: iter(_WIDE_OTHERS)}
         self._has_wide = False
-        self._asked = 0
+        self._texts_searched = 0
         self._sets: dict[int, int] = {}  # for each symbol, a bit mask of the sets that contain it
         self.misses_max = MISSES_MAX
-        self._written: dict[tuple[bool, bool], str] = {}
+        self._symbol_patterns: dict[tuple[bool, bool], str] = {}
 
     # ---- symbols ------------------------------------------------------------------------------------
 
@@ -159,7 +159,7 @@ class Search:
             for child in branch:
                 edges = self._analyze(child)
                 may_be_empty = not shortest(child)
-                self._next.append((before, edges.first))
+                self._follow_pairs.append((before, edges.first))
                 if may_begin:
                     first |= edges.first
                 before = before | edges.last if may_be_empty else edges.last
@@ -175,7 +175,7 @@ class Search:
             return _Edges(frozenset([node.body.set]), frozenset([node.body.set]))
         edges = self._analyze(node.body)
         if node.most not in (0, 1):
-            self._next.append((edges.last, edges.first))
+            self._follow_pairs.append((edges.last, edges.first))
         if node.most is None and isinstance(node.body, Leaf):
             self._loops += 1
         elif node.most is not None and (node.most <= 1 or isinstance(node.body, Leaf)):
@@ -197,7 +197,7 @@ class Search:
         if (key := (leaves, is_word, is_line_end)) not in self._classes:
             symbol = point if is_line_end else self._new_symbol(is_word=is_word)
             self._classes[key] = symbol, self._flags(leaves, is_line_end=is_line_end)
-            self._written.clear()
+            self._symbol_patterns.clear()
             self._sets[symbol] = sum([1 << number for number in sorted(leaves) if number < WORD_SET])
             self._sets[symbol] |= is_word << WORD_SET
             for number in sorted(leaves):
@@ -240,7 +240,7 @@ class Search:
             or (not self.shortest and self.limit != 1)
             or leaves & self._counted
             or leaves & self._lazy & self._edges.last
-            or any(leaves & before and leaves & after for before, after in self._next)
+            or any(leaves & before and leaves & after for before, after in self._follow_pairs)
         )
         if not self.shortest:  # the pattern matches the empty string, so a match may begin anywhere
             return BEGINS | (RUNS if can_collapse else 0)
@@ -248,7 +248,7 @@ class Search:
         ends = not leaves and not (is_line_end and "$" in self._pattern.anchors)
         return (BEGINS if leaves & self._edges.first else 0) | (ENDS if ends else 0) | (RUNS if can_collapse else 0)
 
-    def written(self, *, for_re: bool, is_resumed: bool = False) -> str:
+    def symbol_pattern(self, *, for_re: bool, is_resumed: bool = False) -> str:
         """Returns the pattern with each character set replaced by the symbols allocated for it so far.
 
         Args:
@@ -272,9 +272,9 @@ class Search:
             name = f"P<g{node.number}>" if node.number in self.groups else ":"
             return f"(?{name}{'|'.join([''.join(map(write, branch)) for branch in node.branches])})"
 
-        if (for_re, is_resumed) not in self._written:
-            self._written[for_re, is_resumed] = ("(?s:.)" if is_resumed else "") + write(self._pattern.tree)
-        return self._written[for_re, is_resumed]
+        if (for_re, is_resumed) not in self._symbol_patterns:
+            self._symbol_patterns[for_re, is_resumed] = ("(?s:.)" if is_resumed else "") + write(self._pattern.tree)
+        return self._symbol_patterns[for_re, is_resumed]
 
     # ---- libraries ----------------------------------------------------------------------------------
 
@@ -291,10 +291,12 @@ class Search:
         """
         if (ends_line and "$" in self._pattern.anchors) or (self._has_wide and self._has_words):
             return True
-        self._asked += count
-        if self.limit != 1 and longest > SHORT:  # each match would take a call of ``re``
+        self._texts_searched += count
+        if self.limit != 1 and longest > RE_TEXT_LENGTH_MAX:  # each match would take a call of ``re``
             return not arrow_regex.is_installed()
-        are_few = count <= FEW or (self._asked <= FEW_IN_ALL and not arrow_regex.is_loaded())
+        are_few = count <= RE_TEXTS_PER_CALL_MAX or (
+            self._texts_searched <= RE_TEXTS_TOTAL_MAX and not arrow_regex.is_loaded()
+        )
         return (are_few and self._is_cheap(longest)) or not arrow_regex.is_installed()
 
     def _is_cheap(self, size: int) -> bool:
@@ -306,7 +308,7 @@ class Search:
 
     def by_re2(self, data: bytes, bounds: bytes, is_resumed: bool) -> Answer | None:
         """Returns RE2's first match in each symbol string; see :func:`mrcore.formats.arrow.arrow_regex.search`."""
-        pattern = self.written(for_re=False, is_resumed=is_resumed)
+        pattern = self.symbol_pattern(for_re=False, is_resumed=is_resumed)
         return arrow_regex.search(pattern, data, bounds, has_groups=bool(self.groups))
 
     def mark_by_re2(self, data: bytes, bounds: bytes) -> tuple[memoryview | None, memoryview | None] | None:
@@ -314,7 +316,7 @@ class Search:
 
         See :func:`mrcore.formats.arrow.arrow_regex.mark_matches`.
         """
-        return arrow_regex.mark_matches(self.written(for_re=False), data, bounds, MARK)
+        return arrow_regex.mark_matches(self.symbol_pattern(for_re=False), data, bounds, MARK)
 
     def by_re(self, text: str, start: int) -> list[int] | None:
         """Searches a symbol string with ``re``, from the byte offset ``start``.
@@ -325,7 +327,7 @@ class Search:
         """
         is_ascii = text.isascii()
         start = start if is_ascii else len(text.encode()[:start].decode())
-        match = re.compile(self.written(for_re=True)).search(text, start)
+        match = re.compile(self.symbol_pattern(for_re=True)).search(text, start)
         if match is None:
             return None
         offsets = [offset for group in range(len(self.groups)) for offset in match.span(group + 1)]

@@ -146,11 +146,11 @@ class _Parser:
         """Skips whitespace and comments if verbose mode (flag ``x``) is on."""
         raise NotImplementedError
 
-    def single(self) -> Leaf | Anchor:
+    def parse_atom(self) -> Leaf | Anchor:
         """Parses an atom: a character, a character class or an anchor."""
         raise NotImplementedError
 
-    def repeat_again(self) -> None:
+    def check_stacked_quantifier(self) -> None:
         """Raises ``Unsupported`` if the dialect does not support a quantifier directly after another one."""
 
     def leaf(self, start: int, test: Test, literal: str = "") -> Leaf:
@@ -184,7 +184,7 @@ class _Parser:
     def _item(self) -> Node | None:
         """Parses an atom or a parenthesized group. Returns None for a group that only sets flags, such as ``(?i)``."""
         if not self.take(r"\("):
-            atom = self.single()
+            atom = self.parse_atom()
             if isinstance(atom, Anchor):
                 self._anchors.add(atom.kind)
             return atom
@@ -234,7 +234,7 @@ class _Parser:
             if (count_max or count_min) > COUNT_MAX:
                 raise Unsupported(f"repetitions of more than {COUNT_MAX:,} are not supported")
             if isinstance(node, Repeat):
-                self.repeat_again()
+                self.check_stacked_quantifier()
                 self.descend(1)
             self._repeats_nothing |= count_max not in (0, 1) and not shortest(node)
             # A trailing ? makes the quantifier lazy. The flag U swaps lazy and greedy.
@@ -259,10 +259,10 @@ class _PythonParser(_Parser):
             if self.take("#"):
                 raise Unsupported  # a backslash in a comment may escape the end of its line
 
-    def repeat_again(self) -> None:
+    def check_stacked_quantifier(self) -> None:
         raise Unsupported  # in ``re``, this is a possessive quantifier such as *+
 
-    def single(self) -> Leaf | Anchor:
+    def parse_atom(self) -> Leaf | Anchor:
         """Parses a character, a character class or an anchor. ``re`` itself provides the membership test."""
         start = self.at
         if self.take(r"\\[0-9B]"):  # \B does not match an empty text before Python 3.14
@@ -289,7 +289,7 @@ class _PolarsParser(_Parser):
         if "x" in self.flags:
             self.take(r"(?:[^\S\x1c-\x1f]|#[^\n]*)*")
 
-    def single(self) -> Leaf | Anchor:
+    def parse_atom(self) -> Leaf | Anchor:
         """Parses a character, a character class or an anchor."""
         start = self.at
         if match := self.take(r"[*+?{]"):

@@ -40,9 +40,13 @@ def open_tables(joins: Sequence[Lookup], sides: Sequence[RowSource], memory: int
             # The cast is safe because only the cross join step uses this entry.
             tables[join.side] = cast("LookupTable", CrossSide(side, join, memory_left, env))
             continue
-        table = _mapped(side, join, env) if isinstance(side.form, TableFile) else table_of(side, join, memory_left, env)
+        table = (
+            _map_table_file(side, join, env)
+            if isinstance(side.form, TableFile)
+            else table_of(side, join, memory_left, env)
+        )
         if table is None or table.memory_bytes > memory:
-            raise too_large(memory_left)
+            raise build_side_too_large(memory_left)
         tables[join.side] = table
         memory_left = max(0, memory_left - table.memory_bytes)
     # Spend the remaining memory on per-column filters for composite keys.
@@ -90,12 +94,12 @@ def table_of(side: RowSource, join: Lookup, memory: int, env: TaskEnv) -> Lookup
     return build_table(read, types, [*map(names.index, keys)], [*map(names.index, values)], join.how, memory)
 
 
-def too_large(memory: int) -> BudgetError:
+def build_side_too_large(memory: int) -> BudgetError:
     """Returns the error for a build side that does not fit into ``memory`` bytes."""
     return BudgetError(f"the build side of a join needs more than {memory:,} bytes: raise --memory, or lower -j")
 
 
-def _mapped(side: RowSource, join: Lookup, env: TaskEnv) -> LookupTable:
+def _map_table_file(side: RowSource, join: Lookup, env: TaskEnv) -> LookupTable:
     """Returns a join's hash table by memory-mapping its table file."""
     from mrcore.storage.intermediate.table_file import map_table
 

@@ -41,29 +41,29 @@ class CrossSide:
         self._source = msgspec.structs.replace(side, columns=tuple([by_name[name] for _, name in join.taken]))
         self._types = [column.type for column in self._source.columns]
         self._env = env
-        self._held = self._encoded(min(HELD_BYTES_MAX, memory // HELD_SHARE))
-        self.memory_bytes = sum(len(batch) for _, batch in self._held or ())
+        self._cached_batches = self._encode_input(min(HELD_BYTES_MAX, memory // HELD_SHARE))
+        self.memory_bytes = sum(len(batch) for _, batch in self._cached_batches or ())
 
     def product_with(self, types: Sequence[str]) -> CrossProduct:
         """Returns the operator that pairs left batches of the given column types with all right rows."""
-        if self._held is None:
+        if self._cached_batches is None:
             reader = ColumnReader(self._source)
             return CrossProduct(types, self._types, lambda: self._read_files(reader))
         batch = Columns(self._types)
         decoder = BatchDecoder(batch, batch.count, range(batch.count))
 
         def read_held() -> Iterator[Columns]:
-            for rows, encoded in self._held or ():
+            for rows, encoded in self._cached_batches or ():
                 decoder.decode(encoded, 0, len(encoded), rows)
                 yield batch
             self._env.progress(0)
 
-        if len(self._held) > 1:
+        if len(self._cached_batches) > 1:
             return CrossProduct(types, self._types, read_held)
         # A single batch is decoded only once.
         return CrossProduct(types, self._types, next(read_held(), batch))
 
-    def _encoded(self, bytes_max: int) -> list[tuple[int, bytes]] | None:
+    def _encode_input(self, bytes_max: int) -> list[tuple[int, bytes]] | None:
         """Reads the whole input and re-encodes it in full batches.
 
         Returns:

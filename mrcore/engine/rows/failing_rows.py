@@ -72,7 +72,7 @@ class FailingRows:
         return self._part
 
 
-class SoundRows:
+class FailingRowSkipper:
     """Skips the rows on which the steps of a batch task fail, up to the job's limit of skipped rows.
 
     Attributes:
@@ -86,7 +86,7 @@ class SoundRows:
         self._log = log
         self.skipped = 0
 
-    def of(self, reader: Reader, span: Span, path: bytes) -> Iterator[Columns]:
+    def valid_batches(self, reader: Reader, span: Span, path: bytes) -> Iterator[Columns]:
         """Yields the batches of a span without their failing rows.
 
         Args:
@@ -95,9 +95,9 @@ class SoundRows:
         Raises:
             OverflowError: more rows fail than may be skipped.
         """
-        return reader.batches(span) if self._failing is None else self._sound(self._failing, reader, span, path)
+        return reader.batches(span) if self._failing is None else self._skip_failing(self._failing, reader, span, path)
 
-    def _sound(self, failing: FailingRows, reader: Reader, span: Span, path: bytes) -> Iterator[Columns]:
+    def _skip_failing(self, failing: FailingRows, reader: Reader, span: Span, path: bytes) -> Iterator[Columns]:
         """Yields the slices of each batch between its failing rows, and counts and logs the failing rows."""
         for batch in reader.batches(span):
             start = 0

@@ -91,9 +91,9 @@ class _Planner:
         self._states = {("rows", "int", 0, 0, 0): 0}  # maps each state to its index
         self._series: dict[tuple[str, int], int] = {}
         self._counted = set[int]()  # the series whose values are needed in order, or have few distinct values
-        self._number = -1  # the index of the row number column, or -1 if rows arrive in order
+        self._row_number_column = -1  # the index of the row number column, or -1 if rows arrive in order
         if any(column.name == NUMBER for column in grouping.columns):
-            self._number = grouping.index_of(NUMBER)
+            self._row_number_column = grouping.index_of(NUMBER)
         if grouping.is_of_pieces:  # partial sessions are merged in time order
             within = grouping.index_of(WITHIN)
             self._states |= {("min", "int", within, within, 0): 1, ("max", "int", within, within, 0): 2}
@@ -110,7 +110,7 @@ class _Planner:
 
     def _state(self, kind: str, column: int, other: int = -1, limit: int = 0) -> int:
         """Returns the index of an aggregate state, and adds the state if no earlier aggregate uses it."""
-        other = self._number if kind in ("first", "last") else other
+        other = self._row_number_column if kind in ("first", "last") else other
         state = (kind, self._grouping.columns[column].type, column, column if other < 0 else other, limit)
         return self._states.setdefault(state, len(self._states))
 
@@ -138,7 +138,7 @@ class _Planner:
             return Result("rows")
         column = self._grouping.index_of(aggregate.buckets or aggregate.column)
         if aggregate.definition.takes_two_columns:
-            return self._of_pairs(native.result, column, self._grouping.index_of(argument))
+            return self._two_column_result(native.result, column, self._grouping.index_of(argument))
         if native.result in ("at", "between"):
             from mrcore.engine.aggregates.value_aggregates import fraction_of
 
@@ -154,7 +154,7 @@ class _Planner:
         source, *extra_states = [self._state(kind, column, limit=limit) for kind in native.states] or [0]
         return Result(native.result, source, nulls, tuple(extra_states))
 
-    def _of_pairs(self, kind: str, x: int, y: int) -> Result:
+    def _two_column_result(self, kind: str, x: int, y: int) -> Result:
         """Returns a result that is computed from the co-moments of two columns, over the rows where neither is null."""
         moments = (self._state("sum", y, x), self._state("squares", x, y), self._state("squares", y, x))
         products = self._state("products", x, y)

@@ -158,7 +158,7 @@ class Grouper:
         added = table.add(columns)
         full = added < columns.rows
         while added < columns.rows:
-            self._empty(table)
+            self._flush_table(table)
             added = table.add(columns, added)
         return full
 
@@ -171,7 +171,7 @@ class Grouper:
             distinct_before = table.distinct
             full = self._add(table, columns)
             if trial.note(columns.rows, columns.rows if full else table.distinct - distinct_before, full=full):
-                self._empty(table)  # this also chooses the key ranges if the sort buffer is empty
+                self._flush_table(table)  # this also chooses the key ranges if the sort buffer is empty
             return
         trial.bypass -= columns.rows
         added = table.skip(columns, self._buffer)
@@ -182,11 +182,11 @@ class Grouper:
     def finish(self) -> None:
         """Writes all remaining groups as sorted runs, and leaves the grouper empty."""
         if self._series is not None:
-            self._empty(self._series, last=True)
-        self._empty(self._groups, last=True)
+            self._flush_table(self._series, last=True)
+        self._flush_table(self._groups, last=True)
         self._write_runs()
 
-    def _empty(self, table: GroupTable, *, last: bool = False) -> None:
+    def _flush_table(self, table: GroupTable, *, last: bool = False) -> None:
         """Moves all entries of a table to the sort buffer, spilling the buffer whenever it fills up.
 
         Args:
@@ -195,7 +195,7 @@ class Grouper:
         if self._buffer.empty and table.distinct:
             expected_groups = 0 if last else self._buffer_bytes // GROUP_BYTES
             table.choose_ranges(self._buffer, max(table.distinct, expected_groups))
-        self._note_memory()
+        self._update_memory_peak()
         while not table.move(self._buffer):
             self._spill()
 
@@ -204,7 +204,7 @@ class Grouper:
         self._buffer.choose_largest()
         self._write_runs()
 
-    def _note_memory(self) -> None:
+    def _update_memory_peak(self) -> None:
         tables = self._groups.memory_bytes + (0 if self._series is None else self._series.memory_bytes)
         self.memory_peak = max(self.memory_peak, tables + self._buffer.memory_bytes)
 
@@ -212,7 +212,7 @@ class Grouper:
         run = self._run
         buffer = self._buffer
         assert run is not None
-        self._note_memory()
+        self._update_memory_peak()
         while buffer.begin_run():
             for partition in range(buffer.partitions):
                 run.segment(partition, buffer.blocks(partition, BLOCK_SIZE), lambda: buffer.records)

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from mrcore.base.findings import now_reading
 from mrcore.engine.operators.row_spec import Lookup, columns_after
 from mrcore.engine.parts import open_part
-from mrcore.engine.rows.broadcast_tables import table_of, too_large
-from mrcore.engine.rows.failing_rows import SoundRows
+from mrcore.engine.rows.broadcast_tables import table_of, build_side_too_large
+from mrcore.engine.rows.failing_rows import FailingRowSkipper
 from mrcore.engine.rows.row_pipeline import memory_of_ids, pipeline_of, tables_of
 from mrcore.engine.scan.row_reader import held_by_reader, reader_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, sequential
@@ -45,11 +45,11 @@ def run_write_rows(
     reader = reader_of(source, spec.memory, env.progress, env.left_out, env.folder)
     pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env)
     pipeline.begin_task(spec.task)
-    pipeline.hold_ids(memory_of_ids(source.steps, memory), os.path.dirname(env.output))
+    pipeline.set_dedup_budget(memory_of_ids(source.steps, memory), os.path.dirname(env.output))
     if isinstance(source.form, Parquet):
         results = [column.name for column in columns_after(source.columns, source.steps)]
         pipeline.push_down(reader, None if source.skips else results)
-    skipper = SoundRows(source, env.left_out)
+    skipper = FailingRowSkipper(source, env.left_out)
     bytes_in = 0
     with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
         for span in map(env.located, source.spans):
@@ -58,7 +58,7 @@ def run_write_rows(
             pipeline.begin(span.path, continues=span.continues)
             try:
                 with sequential(span, source, env) as readable_span:
-                    for columns in skipper.of(reader, readable_span, span.path):
+                    for columns in skipper.valid_batches(reader, readable_span, span.path):
                         for output_batch in pipeline.run(columns):
                             (hold or part.add)(output_batch)
                 bytes_in += readable_span.stop - readable_span.start
@@ -94,7 +94,7 @@ def run_build_table(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     table = table_of(source, operator.join, min(operator.bytes_max, spec.memory), env)
     if table is None:
         if operator.bytes_max > spec.memory:  # the limit was planned by an earlier run, which had more memory
-            raise too_large(spec.memory)
+            raise build_side_too_large(spec.memory)
         return TaskResult(spec.task, env.output, 0, 0, 0, 0)
     file = write_table(env.output, table, env.progress, sync=spec.sync, disk=env.disk)
     bytes_in = sum(span.size for span in source.spans)

@@ -86,7 +86,7 @@ class RowPipeline:
         self._pushdown = cast("Pushdown | None", None)
         # The class of the batches to which the scan has already applied the pushed-down predicates.
         self._filtered: type[Columns] | None = None
-        self._rest: RowProgram  # replaces the first stage for such batches
+        self._residual_program: RowProgram  # replaces the first stage for such batches
         self._stages: list[RowProgram | _Stage] = []
         # The name and index of the event time column, by the index of the clock's stage.
         self._times: dict[int, tuple[str, int]] = {}
@@ -101,7 +101,7 @@ class RowPipeline:
                 if isinstance(step, Clock):
                     self._times[len(self._stages)] = step.time, [column.name for column in columns].index(step.time)
                     self._clocks[len(self._stages)] = step
-                self._stages.append(_stage(columns, step, tables, together=together, closed=closed))
+                self._stages.append(_build_stage(columns, step, tables, together=together, closed=closed))
                 columns = columns_after(columns, (step,))
 
     def push_down(
@@ -132,7 +132,7 @@ class RowPipeline:
                     lambda step: isinstance(step, Where | Select), self._pushdown.steps
                 )
                 self._filtered = FilteredColumns
-                self._rest = RowProgram(columns, tuple(residual_steps))
+                self._residual_program = RowProgram(columns, tuple(residual_steps))
         if self._pushdown:
             unused = () if results is None else self._pushdown.unused(results)
             cast("ParquetReader", reader).push_down(self._pushdown, unused, top)
@@ -189,7 +189,7 @@ class RowPipeline:
         """The stage that assigns rows to partial sessions. The pipeline must have one."""
         return next(stage for stage in self._stages if isinstance(stage, sessions.Pieces))
 
-    def hold_ids(self, memory: int, folder: bytes) -> None:
+    def set_dedup_budget(self, memory: int, folder: bytes) -> None:
         """Limits the event ids kept for deduplication to ``memory`` bytes. Further ids spill into ``folder``."""
         for stage in self._stages:
             if isinstance(stage, windows.Clock) and stage.seen is not None:
@@ -231,7 +231,7 @@ class RowPipeline:
         """
         # The scan has already filtered this batch, so the residual program replaces the first stage.
         if type(columns) is self._filtered and not first:
-            parts = self._rest.run_in_parts(columns)
+            parts = self._residual_program.run_in_parts(columns)
             if not isinstance(parts, Columns):
                 for part in parts:
                     yield from self.run(part, 1)
@@ -303,7 +303,7 @@ def pipeline_of(
     )
 
 
-def _stage(
+def _build_stage(
     columns: tuple[Column, ...], step: RowStep, tables: Sequence[LookupTable], *, together: bool, closed: bool
 ) -> _Stage:
     """Returns the native operator for a step that is neither a filter nor a projection."""

@@ -15,7 +15,7 @@ from mrcore.engine.operators.row_spec import Grouping
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.row_pipeline import RowPipeline, tables_of
 from mrcore.engine.scan.row_boundaries import LOOK_AHEAD, LOOK_BEHIND
-from mrcore.engine.scan.row_reader import Doubt, reader_of
+from mrcore.engine.scan.row_reader import UnverifiedRowError, reader_of
 from mrcore.engine.shuffle.sampling import PLACE_BYTES, PLACES, keys_in, sampled_offsets, sampled_ranges, splitters_of
 from mrcore.engine.spec import KeyExtraction, RowSource, Span
 from mrcore.errors import BudgetError, InputError
@@ -38,7 +38,7 @@ MEMORY = 32 << 20
 TEXT_BYTES = 32 << 10  # the maximum bytes of text sampled from one batch
 ROW_GROUPS = 8  # the minimum number of row groups to sample, if available; each costs a few milliseconds
 # Errors that only exclude rows from the sample; a task may have the memory for a longer row.
-_PASSED = (Doubt, InputError, BudgetError)
+_IGNORED_ERRORS = (UnverifiedRowError, InputError, BudgetError)
 
 
 class SampledFile(NamedTuple):
@@ -168,11 +168,11 @@ def _sample(inputs: list[Input], rows: RowSource, row_groups: int) -> Iterator[C
     for _, source, offsets in sampled_offsets(inputs, PLACES):
         if source.packing:  # a compressed file is not seekable, so read its whole share of the sample from its start
             size = len(offsets) * PLACE_BYTES
-            with contextlib.suppress(*_PASSED), open_head(source, size, rows.form.encoding) as text:
+            with contextlib.suppress(*_IGNORED_ERRORS), open_head(source, size, rows.form.encoding) as text:
                 file = b"/proc/self/fd/%d" % text.fd
                 yield from reader.batches(Span(source.path, 0, text.size, text.size, raw=True, file=file))
             continue
         for offset in offsets:
             span = Span(source.path, offset, min(offset + PLACE_BYTES, source.bytes), source.bytes, raw=True)
-            with contextlib.suppress(*_PASSED):  # if the row is really malformed, a task will report it
+            with contextlib.suppress(*_IGNORED_ERRORS):  # if the row is really malformed, a task will report it
                 yield from reader.batches(span)

@@ -76,16 +76,16 @@ def check_times(findings: Sequence[Finding]) -> None:
         if finding.kind.counter == _UNTIMED and finding.kind.what not in timed_columns:
             name = finding.kind.what.removeprefix(f"{PARSED} ")
             raise InputError(
-                f"with_time({name!r}) found no valid time in any row: {_why(name, finding.example, findings)}"
+                f"with_time({name!r}) found no valid time in any row: {_explain_invalid_times(name, finding.example, findings)}"
             )
 
 
-def _why(name: str, example: str, findings: Sequence[Finding]) -> str:
+def _explain_invalid_times(name: str, example: str, findings: Sequence[Finding]) -> str:
     """Returns why column ``name`` has no valid time and how to fix that, judging by an example value."""
-    from mrcore.engine.expr.conversions import is_of_times
+    from mrcore.engine.expr.conversions import is_time_parse_failure
     from mrcore.formats.schemas.time_formats import choice_of_orders, orders_of
 
-    example = next((finding.example for finding in findings if is_of_times(finding.kind, name)), example)
+    example = next((finding.example for finding in findings if is_time_parse_failure(finding.kind, name)), example)
     if not example:
         return "the column is always empty: choose another one"
     # An unquoted example is a number.

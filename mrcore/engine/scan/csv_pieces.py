@@ -32,17 +32,17 @@ class CsvPieces:
         )
         # The text being parsed, and the incomplete last row, which is prepended to the next block.
         self._text = bytearray()
-        self._left = b""
+        self._incomplete_row = b""
 
     def read(self, data: bytes | memoryview) -> Iterator[Columns]:
         """Yields the rows that the next block completes. Each batch is valid until the next is yielded."""
-        return self._read(bytearray(self._left + bytes(data)), final=False)
+        return self._read(bytearray(self._incomplete_row + bytes(data)), final=False)
 
     def finish(self) -> Iterator[Columns]:
         """Yields the last row, if it had no line ending."""
-        if self._left:
-            yield from self._read(bytearray(self._left), final=True)
-            self._left = b""
+        if self._incomplete_row:
+            yield from self._read(bytearray(self._incomplete_row), final=True)
+            self._incomplete_row = b""
 
     def read_all(self, pieces: Iterable[bytes]) -> Iterator[Columns]:
         """Yields the batches of a complete CSV text that is given as consecutive blocks."""
@@ -67,5 +67,5 @@ class CsvPieces:
                 f"a row does not fit the types of its columns ({', '.join(self._columns.types)}): {row!r}: convert its "
                 "values, or state other types"
             )
-        self._left = bytes(memoryview(text)[self._reader.next :])
+        self._incomplete_row = bytes(memoryview(text)[self._reader.next :])
         self._reader.end()

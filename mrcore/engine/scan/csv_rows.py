@@ -9,7 +9,7 @@ import msgspec
 from mrcore.base.findings import Kind, report
 from mrcore.engine.column_names import HIDDEN
 from mrcore.errors import BadRecordError, InputError, did_you_mean, shown
-from mrcore.formats.csv.csv_header import Header, fill_row, hint, read_header, reader_of
+from mrcore.formats.csv.csv_header import Header, fill_row, delimiter_hint, read_header, reader_of
 from mrcore.formats.row_form import NUMBERS, Column
 from mrcore.formats.schemas.time_formats import TIMES, formats_of, remedy_for_time
 from mrcore.kernels.formats.csv import EXACT, GAPS, GUESSED, SHORTEST, CsvReader
@@ -53,7 +53,7 @@ _FINDINGS = {
     ),
 }
 _SHOWN_BYTES = 80  # the maximum bytes of a malformed value or row to quote in a message
-_QUOTES = ("bare quote", "after quote", "open quote")
+_QUOTE_FAULTS = ("bare quote", "after quote", "open quote")
 
 
 class CsvRows:
@@ -82,9 +82,9 @@ class CsvRows:
             InputError: the file lacks a required column.
             BadRecordError: the header is malformed.
         """
-        return self.open_below(read_header(fd, path, self._form, may_grow=may_grow), path)
+        return self.open_with_header(read_header(fd, path, self._form, may_grow=may_grow), path)
 
-    def open_below(self, header: Header, path: bytes) -> tuple[CsvReader, int] | None:
+    def open_with_header(self, header: Header, path: bytes) -> tuple[CsvReader, int] | None:
         """Returns a parser and the offset of the first row for a given header, or None if the header is empty."""
         self._fields = header.leading + len(header.names)
         self.names = header.names
@@ -104,7 +104,7 @@ class CsvRows:
                     raise InputError(
                         f"no column {field!r}: {shown(path)}"
                         + did_you_mean(field, names, f"its columns are {shown(', '.join(names))}")
-                        + hint(names, form)
+                        + delimiter_hint(names, form)
                     )
             field_indices = [index_by_name.get(field) for field in fields]
             check_flags = [_checks_of(column, form) for column in self._wanted]
@@ -150,7 +150,7 @@ class CsvRows:
         line = read_at(fd, reader.fault_at - reader.next + _SHOWN_BYTES, base + reader.next)
         offset = reader.fault_at - reader.next
         if reader.fault_column < 0:
-            excerpt = line[max(0, offset - _SHOWN_BYTES // 2) :] if fault in _QUOTES else line
+            excerpt = line[max(0, offset - _SHOWN_BYTES // 2) :] if fault in _QUOTE_FAULTS else line
             remedy = self._remedy_for_row(fault, line, offset, header, is_first=row == 1)
             return BadRecordError(
                 f"{reason}: {location}: {_quoted(excerpt.splitlines()[0] if excerpt else b'')}: {remedy}"
@@ -201,7 +201,7 @@ class CsvRows:
         skip = self._or_skip
         if row.startswith(b"#") and not form.comment:
             return f"if it is a comment, write --comment '#'; {skip}"
-        if fault in _QUOTES:
+        if fault in _QUOTE_FAULTS:
             if b"\\" + form.quote.encode() in row[: offset + 1] and not form.escape:
                 return f"if a backslash escapes quotes, write --escape '\\'; {skip}"
             lazy_advice = (
@@ -210,7 +210,7 @@ class CsvRows:
             return f"write {lazy_advice}--quote '' if quotes have no meaning here; {skip}"
         if fault == "unnamed" or (fault == "many fields" and form.trailing):
             return f"name all columns, as in --skip-lines 1 --header a,b,c; {skip}"
-        if header_hint := hint(header.names, form):
+        if header_hint := delimiter_hint(header.names, form):
             return f"{header_hint.removeprefix(': ')}; {skip}"
         if fault == "few fields":
             return f"fill missing fields with null using --fill, {skip}"

@@ -38,7 +38,7 @@ def decompressed(
     fails. A malformed row may be caused by corruption, in which case the corruption is reported instead.
     """
     with contextlib.ExitStack() as files:
-        text = _Text(packed, rows, encoding, on_estimate, files)
+        text = _DecompressedText(packed, rows, encoding, on_estimate, files)
         with virtual_file(text.read) as path:
             force_setattr(text.span, "file", path)
             try:
@@ -50,7 +50,7 @@ def decompressed(
             text.finish()
 
 
-class _Text:
+class _DecompressedText:
     """Serves reads by offset from the decompressed text of a file.
 
     Attributes:
@@ -132,7 +132,7 @@ class _Text:
             force_setattr(self.span, "stop", self._offset)
             force_setattr(self.span, "size", self._offset)
             if self._decompressor is not None and self._decompressor.is_cut:
-                force_setattr(self.span, "cut", str(self._decompressor.damaged(EOFError())))
+                force_setattr(self.span, "cut", str(self._decompressor.to_input_error(EOFError())))
             self._files.close()  # closing checks that the file has not changed
         return count
 

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from mrcore.kernels.groupby.top_filter import TopFilter
     from mrcore.kernels.values.columns import Columns
 
-_SOME = {"int": Lit(0), "float": Lit(0.0), "string": Lit(""), "bool": Lit(False)}
+_PLACEHOLDER_BY_TYPE = {"int": Lit(0), "float": Lit(0.0), "string": Lit(""), "bool": Lit(False)}
 PROGRAMS_MAX = 64  # the maximum number of cached programs; each holds the buffers of a batch
 
 
@@ -42,7 +42,7 @@ class FolderColumns:
         self.position = next((column for column in source.columns if column.path == POSITION_PATH), None)
         if self.position is not None:
             self._read += (self.position,)
-        self._of_folders = [column for column in source.columns if column.in_path and column != self.position]
+        self._partition_columns = [column for column in source.columns if column.in_path and column != self.position]
         # Whether an extra last column holds the lines that have keys outside the schema.
         self._has_rest = source.whole and isinstance(source.form, JsonLines)
         self._programs: dict[tuple[str, ...], RowProgram] = {}
@@ -51,7 +51,7 @@ class FolderColumns:
     def program_of(self, path: bytes) -> RowProgram:
         """Returns the program that adds the partition values in ``path`` to a batch, and sets :attr:`values`."""
         raw_values = columns_in(path.split(b"/")[:-1])
-        self.values = {column.name: _value_of(column, raw_values, path) for column in self._of_folders}
+        self.values = {column.name: _value_of(column, raw_values, path) for column in self._partition_columns}
         key = tuple(map(repr, self.values.values()))
         if key not in self._programs:
             if len(self._programs) == PROGRAMS_MAX:
@@ -71,7 +71,7 @@ class FolderColumns:
         literal = literal_of(self.values[column.name])
         # A null literal has no type, so it takes one from the other branch of a conditional.
         if literal is None or literal.value is None:
-            return Call("choose", (Lit(False), _SOME.get(column.type, Lit(0, column.type)), Lit(None)))
+            return Call("choose", (Lit(False), _PLACEHOLDER_BY_TYPE.get(column.type, Lit(0, column.type)), Lit(None)))
         return literal
 
 

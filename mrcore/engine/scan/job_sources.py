@@ -58,17 +58,17 @@ class JobSource(NamedTuple):
     format: MessageFormat
 
 
-_OWN = contextvars.ContextVar["Sequence[JobSource]"]("sources", default=())
+_LOCAL_SOURCES = contextvars.ContextVar["Sequence[JobSource]"]("sources", default=())
 
 
 @contextlib.contextmanager
-def sources_here(sources: Sequence[JobSource]) -> Iterator[None]:
+def use_local_sources(sources: Sequence[JobSource]) -> Iterator[None]:
     """Provides ``sources`` to the tasks that this thread runs inside the ``with`` block."""
-    token = _OWN.set(sources)
+    token = _LOCAL_SOURCES.set(sources)
     try:
         yield
     finally:
-        _OWN.reset(token)
+        _LOCAL_SOURCES.reset(token)
 
 
 def variable_of(sources: Sequence[JobSource]) -> dict[str, str]:
@@ -98,12 +98,12 @@ def job_source(number: int) -> JobSource:
     Raises:
         SerializationError: this process cannot load it.
     """
-    sources = _OWN.get() or _loaded(os.environ.get(SOURCES_VARIABLE, ""))
+    sources = _LOCAL_SOURCES.get() or _load_sources(os.environ.get(SOURCES_VARIABLE, ""))
     return sources[number]
 
 
 @functools.lru_cache(1)
-def _loaded(text: str) -> Sequence[JobSource]:
+def _load_sources(text: str) -> Sequence[JobSource]:
     """Unpickles the sources in the environment variable's value, after adding the driver's ``sys.path`` entries."""
     if not text:
         raise MrcoreError(

@@ -32,7 +32,7 @@ LF = b"\n"
 MARKS_SHARE = 4  # the structural index of a line (its marks) may use a quarter of the memory
 OBJECTS_SHARE = 20  # the smaller share if values become Python objects, which take up to 50 bytes per 4-byte mark
 SHOWN_BYTES = 60
-_PIECE = 1 << 20
+_READ_BYTES = 1 << 20
 _DEPTH_MAX = 200
 _STRING = rb'"(?>[^"\\]++|\\.)*+"'
 
@@ -115,7 +115,7 @@ class JsonRows:
             return b""
         # Try this for type errors too: the parser stops at a bad value before it sees that a duplicate key replaces it.
         text = bytes(line).strip()
-        deduplicated = _without_copies(text, _DEPTH_MAX)
+        deduplicated = _drop_duplicate_keys(text, _DEPTH_MAX)
         return deduplicated + LF if deduplicated != text else b""
 
     def report(self, reader: TextReader, text: bytearray, path: bytes) -> None:
@@ -152,7 +152,7 @@ class JsonRows:
             start = max(reader.next, reader.fault_at - SHOWN_BYTES // 2)
             excerpt = self._reader.excerpt(start, SHOWN_BYTES).strip()
             remedy = f"fix the line{self._or_skip}"
-            if fault == "structure" and not self._form.has_documents and is_document(read_at(fd, _PIECE, 0)):
+            if fault == "structure" and not self._form.has_documents and is_document(read_at(fd, _READ_BYTES, 0)):
                 remedy = "a file with an array or multi-line objects can be read only when it is complete: "
                 remedy += "read it without follow=True, or write one object per line, as jq -c does"
                 if is_url(span.path):  # the planner inspects only the first input and a sample of the others
@@ -202,8 +202,8 @@ def line_at(fd: int, span: Span, offset: int, has_documents: bool) -> str:
             if has_documents:
                 converter = LinesOfDocuments(read, span.path, is_whole=False)
                 read = converter.readinto
-            for start in range(0, span.start + 1, _PIECE):
-                lines += read_up_to(read, min(_PIECE, span.start + 1 - start)).count(LF, 0, span.start - start)
+            for start in range(0, span.start + 1, _READ_BYTES):
+                lines += read_up_to(read, min(_READ_BYTES, span.start + 1 - start)).count(LF, 0, span.start - start)
             is_converted = has_documents and converter.is_document
     return f"{name}, {'row' if is_converted else 'line'} {1 + lines}"
 
@@ -256,7 +256,7 @@ def _remedy(column: Column, fault: str, value: bytes) -> str:
     return "; or ".join(remedies) or "fix the line"
 
 
-def _without_copies(value: bytes, depth: int) -> bytes:
+def _drop_duplicate_keys(value: bytes, depth: int) -> bytes:
     """Returns a JSON object with only the last value of each duplicate key, recursing up to ``depth`` levels.
 
     Keys and values keep their original spelling. Text that has no duplicate keys, or is not an object, is returned
@@ -283,7 +283,7 @@ def _without_copies(value: bytes, depth: int) -> bytes:
                 key = json.loads(raw_key) if raw_key.startswith(b'"') else raw_key
             except ValueError:
                 key = raw_key
-            new_value = _without_copies(raw_value, depth - 1)
+            new_value = _drop_duplicate_keys(raw_value, depth - 1)
             is_unchanged &= new_value == raw_value and key not in members
             members[key] = b"%b:%b" % (raw_key, new_value)
             start = token.end()

@@ -11,7 +11,14 @@ import msgspec
 from mrcore.engine.scan.job_sources import job_source
 from mrcore.engine.scan.joined_values import JoinedValues
 from mrcore.engine.scan.json_rows import JsonRows
-from mrcore.engine.scan.message_rows import Batch, Fault, MessageRows, error_of, letter_of, report_tombstones
+from mrcore.engine.scan.message_rows import (
+    Batch,
+    Fault,
+    MessageRows,
+    error_of,
+    dead_letter_of_message,
+    report_tombstones,
+)
 from mrcore.engine.scan.row_faults import ROW_SHARE
 from mrcore.engine.skipped_rows import TEXT_BYTES
 from mrcore.errors import BadRecordError, BudgetError, InputUnavailableError, Unavailable, local_fault, shown
@@ -104,7 +111,7 @@ class MessageReader:
 
     def sample_of(self, values: Sequence[bytes]) -> Iterator[Columns]:
         """Yields :attr:`columns` for each batch of valid rows in sampled message values. Metadata columns are null."""
-        for parsed in self._parsed(values, None) if values else ():
+        for parsed in self._parse_with_retry(values, None) if values else ():
             if isinstance(parsed, Batch) and not (self._parser.json and self._parser.json.normalize()):
                 yield self.columns
 
@@ -113,7 +120,7 @@ class MessageReader:
         self._messages = messages
         self._check_sizes()
         next_index = 0  # the messages before this index have been checked for tombstones
-        for parsed in self._parsed(messages.values, messages.metadata):
+        for parsed in self._parse_with_retry(messages.values, messages.metadata):
             index = parsed.first if isinstance(parsed, Batch) else parsed.at
             if index > next_index:
                 report_tombstones(self._url, messages.values[next_index:index], messages.offsets[next_index:index])
@@ -134,7 +141,7 @@ class MessageReader:
                 yield self.columns
         report_tombstones(self._url, messages.values[next_index:], messages.offsets[next_index:])
 
-    def _parsed(self, values: Sequence[bytes | None], metadata: Any) -> Iterator[Batch | Fault]:
+    def _parse_with_retry(self, values: Sequence[bytes | None], metadata: Any) -> Iterator[Batch | Fault]:
         """Yields the parsed batches and faults. Retries for ``patience_s`` seconds if the schema registry is down."""
         deadline_s = time.monotonic() + self._reader.patience_s
         while True:
@@ -170,7 +177,9 @@ class MessageReader:
     def _skip(self, index: int, column: str, reason: str) -> None:
         """Skips and logs the malformed message at ``index``. Raises BadRecordError if the skip limit is reached."""
         value = self._messages.values[index] or b""
-        dead_letter = letter_of(self._url, self._messages.offsets[index], value[:TEXT_BYTES], column, reason)
+        dead_letter = dead_letter_of_message(
+            self._url, self._messages.offsets[index], value[:TEXT_BYTES], column, reason
+        )
         if self.skipped >= self._source.skips:
             raise BadRecordError(f"{error_of(dead_letter)}; or skip it with --skip-bad (skip_bad=)")
         self.skipped += 1
@@ -198,14 +207,16 @@ class MessageReader:
         try:
             rows = self.columns.dicts(names)
         except msgspec.DecodeError:
-            rows, offsets = self._sound(names, offsets)
+            rows, offsets = self._decode_valid_rows(names, offsets)
         for row in rows if is_whole else ():
             line = row.pop(None, None)  # the whole message, if it has keys outside the schema
             if line is not None:
                 row.update({key: value for key, value in line.items() if key not in row})
         return rows, offsets
 
-    def _sound(self, names: tuple[str | None, ...], offsets: list[int]) -> tuple[list[dict[Any, Any]], list[int]]:
+    def _decode_valid_rows(
+        self, names: tuple[str | None, ...], offsets: list[int]
+    ) -> tuple[list[dict[Any, Any]], list[int]]:
         """Decodes the batch row by row, skipping rows with invalid JSON. Returns the valid rows and their offsets."""
         rows = []
         valid_offsets = []

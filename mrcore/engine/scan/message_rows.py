@@ -76,7 +76,7 @@ class Fault(NamedTuple):
     reason: str
 
 
-def letter_of(partition: str, offset: int, value: bytes, column: str = "", reason: str = "") -> SkippedRow:
+def dead_letter_of_message(partition: str, offset: int, value: bytes, column: str = "", reason: str = "") -> SkippedRow:
     """Returns the dead letter of a message, given the URL of its partition."""
     return SkippedRow(partition.encode(), offset, -1, -1, OFFSET, column, reason, value)
 
@@ -118,7 +118,7 @@ class MessageRows:
         self._reader: TextReader
         if isinstance(source.form, Csv):
             self._files = CsvRows(source, source.form)
-            opened = self._files.open_below(Header(source.form.names or (), 0), b"")
+            opened = self._files.open_with_header(Header(source.form.names or (), 0), b"")
             assert opened is not None
             self._reader = opened[0]
         else:
@@ -148,9 +148,9 @@ class MessageRows:
         faults: Faults = {}
         lines, text = self._lines(values, faults)
         if self._unseen_keys:
-            self._look_for_keys(partition, lines)
+            self._warn_of_missing_keys(partition, lines)
         if self._rules.added:
-            lines = self._with_added(lines, metadata, faults)
+            lines = self._add_metadata_columns(lines, metadata, faults)
             text = None
         self.size = 0
         start = 0
@@ -163,7 +163,7 @@ class MessageRows:
                 yield Fault(stop, "", faults[stop])
             start = stop + 1
 
-    def _look_for_keys(self, partition: str, lines: Sequence[bytes]) -> None:
+    def _warn_of_missing_keys(self, partition: str, lines: Sequence[bytes]) -> None:
         """Warns once about declared columns that the first messages lack, if the schema is probably wrong.
 
         That is assumed if a key differs from a column only in case, or if all of several columns are missing.
@@ -239,7 +239,7 @@ class MessageRows:
             return [_csv_line(index, value, quote, faults) for index, value in enumerate(values)], None
         return [_json_line(index, value, faults) for index, value in enumerate(values)], None
 
-    def _with_added(
+    def _add_metadata_columns(
         self, lines: Sequence[bytes], metadata: Mapping[str, Sequence[Any]] | None, faults: Faults
     ) -> Sequence[bytes]:
         """Returns the lines extended with the key, metadata and tombstone flag columns.
@@ -415,7 +415,7 @@ def _decoded_lines(values: Sequence[bytes | None], decode: Callable[[bytes], Any
         except (MrcoreError, MemoryError):
             raise
         except Exception as error:
-            if (failure := _failure_of_server(error)) is not None:
+            if (failure := _registry_error(error)) is not None:
                 raise failure from error
             faults[index] = plain_text(f"a message on which decode= has failed: {type(error).__name__}: {error}")
         lines.append(line)
@@ -430,7 +430,7 @@ def _has_non_finite(value: object) -> bool:
     return isinstance(value, list | tuple) and any(map(_has_non_finite, value))
 
 
-def _failure_of_server(error: BaseException | None) -> MrcoreError | None:
+def _registry_error(error: BaseException | None) -> MrcoreError | None:
     """Returns the error to raise if ``decode`` failed because of its schema registry, or None if the message is bad.
 
     Searches the chain of causes for HTTP and connection errors. Their text is omitted, because it may contain a URL

@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from mrcore.formats.codecs.packed_blocks import Entry
     from mrcore.formats.discovery.inputs import Input
 
-PIECE_LEAST = 16 << 20
-PIECE_MOST = 64 << 20
+COMPRESSED_PIECE_BYTES_MIN = 16 << 20
+COMPRESSED_PIECE_BYTES_MAX = 64 << 20
 """The bounds on the text in one piece, which is otherwise 1/16 of the file, so that all workers soon have work."""
 
 PIECES_MAX = 512  # the maximum number of expected pieces; a longer text gets larger pieces
@@ -37,11 +37,11 @@ A smaller file is decompressed by its own task, so that several files are decomp
 """
 
 # The spare pieces after the expected end: their number, and the factor by which each is larger than the previous one.
-_OF_FILES = 8, 2.0
-_OF_STREAMS = 40, 1.2
+_SPARE_FILE_PIECES = 8, 2.0
+_SPARE_STREAM_PIECES = 40, 1.2
 
 
-_text_of = attrgetter("text")
+_text_offset_of = attrgetter("text")
 
 
 def pieces_of(
@@ -64,17 +64,17 @@ def pieces_of(
     if source.size is None or not source.packing:
         return []
     if source.packing == STREAM:
-        size = min(split_bytes, PIECE_LEAST)
+        size = min(split_bytes, COMPRESSED_PIECE_BYTES_MIN)
         span = Span(source.path, 0, 1, 1, document, source.raw, packing=STREAM)
-        pieces = [(0, -1)] if whole or source.size <= size else _pieces(source.size, size, *_OF_STREAMS)
+        pieces = [(0, -1)] if whole or source.size <= size else _pieces(source.size, size, *_SPARE_STREAM_PIECES)
         return [msgspec.structs.replace(span, piece=piece) for piece in pieces]
-    size = min(split_bytes, PIECE_MOST, max(PIECE_LEAST, source.bytes // 16))
+    size = min(split_bytes, COMPRESSED_PIECE_BYTES_MAX, max(COMPRESSED_PIECE_BYTES_MIN, source.bytes // 16))
     if whole or source.bytes <= max(2 * size, total // SHARE) or is_remote(source.path):
         return []  # one task reads a whole remote file, because the driver does not decompress it
     entries = () if source.is_growing else entries_of(source)
     if not entries:
-        return _spans(source, document, _pieces(source.bytes, size, *_OF_FILES), ())
-    return _blocks(source, document, entries, max(size, -(-entries[-1].text // PIECES_MAX)))
+        return _spans(source, document, _pieces(source.bytes, size, *_SPARE_FILE_PIECES), ())
+    return _seekable_spans(source, document, entries, max(size, -(-entries[-1].text // PIECES_MAX)))
 
 
 def equal_pieces_of(
@@ -89,11 +89,11 @@ def equal_pieces_of(
     if not (entries := entries_of(source)):
         return []
     text_bytes = max(1, entries[-1].text)
-    count *= max(1, min(-(-text_bytes // (count * PIECE_MOST)), PIECES_MAX // count))
-    return _blocks(source, document, entries, -(-text_bytes // min(count, len(entries))))
+    count *= max(1, min(-(-text_bytes // (count * COMPRESSED_PIECE_BYTES_MAX)), PIECES_MAX // count))
+    return _seekable_spans(source, document, entries, -(-text_bytes // min(count, len(entries))))
 
 
-def _blocks(source: Input, document: int, entries: Sequence[Entry], piece_bytes: int) -> list[Span]:
+def _seekable_spans(source: Input, document: int, entries: Sequence[Entry], piece_bytes: int) -> list[Span]:
     """Returns spans of ``piece_bytes`` of text each, for a compressed file with the seek points ``entries``."""
     starts = range(0, max(1, entries[-1].text), piece_bytes)
     return _spans(source, document, list(zip(starts, [*starts[1:], -1], strict=True)), entries)
@@ -114,17 +114,17 @@ def _spans(source: Input, document: int, pieces: list[tuple[int, int]], entries:
         source.packing,
         is_growing=source.is_growing,
     )
-    return [msgspec.structs.replace(span, piece=piece, entry=_before(entries, piece[0])) for piece in pieces]
+    return [msgspec.structs.replace(span, piece=piece, entry=_seek_point_before(entries, piece[0])) for piece in pieces]
 
 
-def _before(entries: Sequence[Entry], start: int) -> tuple[int, int] | None:
+def _seek_point_before(entries: Sequence[Entry], start: int) -> tuple[int, int] | None:
     """Returns the compressed and the text offset of the last seek point before ``start``, or None if there are none.
 
     The point must be strictly before ``start``, because the preceding byte shows whether a record begins there.
     """
     if not entries:
         return None
-    entry = entries[max(0, bisect.bisect_left(entries, start, key=_text_of) - 1)]
+    entry = entries[max(0, bisect.bisect_left(entries, start, key=_text_offset_of) - 1)]
     return entry.packed, entry.text
 
 

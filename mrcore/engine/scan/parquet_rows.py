@@ -110,7 +110,7 @@ class ParquetReader:
         self._wanted = source.columns
         self._progress = progress
         self._pruner = Pruner(source.where, source.columns)
-        self._pool = PagePool(limit, _overflow_in(folder))
+        self._pool = PagePool(limit, _overflow_allocator(folder))
         self._leaves: list[Leaf | None] = []  # the leaf columns that the cursors read
         # The legacy calendar markers of the file for which the cursors were created.
         self._marks: LegacyMarks | None = None
@@ -208,10 +208,10 @@ class ParquetReader:
                 # The pages of list columns do not record which rows they hold, so their row groups are never divided.
                 self._nested = {} if self._source.as_batches or span.row_range else nested_columns(footer, self._wanted)
                 leaves = leaves_of(footer, self._wanted, self._nested) if self._nested else leaves
-                with self._expecting(fd, footer, pieces):
+                with self._prefetch_chunks(fd, footer, pieces):
                     yield from self._read_parquet(fd, source, footer, leaves, pieces)
             else:
-                file = self._open_table(fd, span.path)
+                file = self._open_with_pyarrow(fd, span.path)
                 _check_names(file, span)
                 if span.row_range is not None:
                     pieces = pieces_in(file.row_groups, *span.row_range)
@@ -220,7 +220,7 @@ class ParquetReader:
                     pieces = [Piece(group, 0, -1) for group in self._pruner.wanted(file, owned)]
                     self.pruned += len(owned) - len(pieces)
                 for piece in pieces:
-                    yield from self._read_table(file, piece, span.path)
+                    yield from self._read_with_pyarrow(file, piece, span.path)
         self._progress(span.stop - span.start)
 
     def segments(self, fd: int, path: bytes, row: int) -> Iterator[Segment]:
@@ -238,7 +238,7 @@ class ParquetReader:
             footer = read_footer(source, path, self._source.form)
             leaves = self._leaves_of(footer)
         if isinstance(leaves, str):
-            table = self._open_table(fd, path, leaves)
+            table = self._open_with_pyarrow(fd, path, leaves)
             for group in _groups_from(table.row_groups, row):
                 yield from self._table_segments(table, group, path)
             return
@@ -247,7 +247,7 @@ class ParquetReader:
         for group in _groups_from(footer.row_groups, row):
             chunks = [leaf and footer.chunk(group, leaf) for leaf in leaves]
             if reason := _why_unreadable(leaves, chunks):
-                file = file or self._open_table(fd, path, reason)
+                file = file or self._open_with_pyarrow(fd, path, reason)
                 yield from self._table_segments(file, group, path)
             else:
                 yield self._native_segment(source, footer, group, chunks)
@@ -294,16 +294,18 @@ class ParquetReader:
                 source = ranges_of(fd)
                 footer = read_footer(source, path, self._source.form)
                 if not isinstance(leaves := self._leaves_of(footer), str):
-                    for piece in _sampled(footer, places):
+                    for piece in _sample_pieces(footer, places):
                         batches = self._read_parquet(fd, source, footer, leaves, (piece,))
                         yield from itertools.islice(batches, SAMPLE_BATCHES)
                     return
             file = open_columnar(self._source.form, fd, path)
             groups = file.row_groups
             for group in groups[:: -(-len(groups) // places) or 1]:
-                yield from itertools.islice(self._read_table(file, Piece(group, 0, -1), path), SAMPLE_BATCHES)
+                yield from itertools.islice(self._read_with_pyarrow(file, Piece(group, 0, -1), path), SAMPLE_BATCHES)
 
-    def _expecting(self, fd: int, footer: Footer, pieces: Sequence[Piece]) -> contextlib.AbstractContextManager[None]:
+    def _prefetch_chunks(
+        self, fd: int, footer: Footer, pieces: Sequence[Piece]
+    ) -> contextlib.AbstractContextManager[None]:
         """Returns a context that prefetches the pieces' column chunks, if the file is in an object store."""
         if (remote_object := object_of(fd)) is None:
             return contextlib.nullcontext()
@@ -327,24 +329,24 @@ class ParquetReader:
         """
         file = None
         if isinstance(leaves, str):
-            file = self._open_table(fd, footer.path, leaves)
+            file = self._open_with_pyarrow(fd, footer.path, leaves)
             leaves = []
             for piece in pieces:
-                yield from self._read_table(file, piece, footer.path)
+                yield from self._read_with_pyarrow(file, piece, footer.path)
             return
         self._begin_file(footer, leaves)
         leaves = [*leaves, *[leaf for column in self._nested.values() for leaf in column.leaves]]
         for piece in pieces:
             chunks = [leaf and footer.chunk(piece.group, leaf) for leaf in leaves]
             if reason := _why_unreadable(leaves, chunks):
-                file = file or self._open_table(fd, footer.path, reason)
-                yield from self._read_table(file, piece, footer.path)
+                file = file or self._open_with_pyarrow(fd, footer.path, reason)
+                yield from self._read_with_pyarrow(file, piece, footer.path)
                 continue
             try:
                 yield from self._read_piece(source, footer, piece, chunks)
             except BadValueError:  # fall back to pyarrow, which reads the remaining rows or reports the bad value
                 rest = piece._replace(start=self._scan.first_row - piece.group.first_row)
-                yield from self._read_table(self._open_table(fd, footer.path), rest, footer.path)
+                yield from self._read_with_pyarrow(self._open_with_pyarrow(fd, footer.path), rest, footer.path)
 
     def _read_piece(self, source: ByteRanges, footer: Footer, piece: Piece, chunks: Chunks) -> Iterator[Columns]:
         """Opens the cursors on a row group's column chunks, and returns the native scan's batches for the piece."""
@@ -461,7 +463,7 @@ class ParquetReader:
         problem = f"a value that does not fit type {column.type}: {shown(path)}, column {column.name}: row {row + 1}"
         return BadRecordError(f"{problem} needs more than 63 bits: state its type as {wide_type} or float, in a schema")
 
-    def _open_table(self, fd: int, path: bytes, reason: str = "") -> TableFile:
+    def _open_with_pyarrow(self, fd: int, path: bytes, reason: str = "") -> TableFile:
         """Opens a file with pyarrow and checks its columns. ``reason`` goes into the error if pyarrow is missing."""
         if reason:
             import_pyarrow(f"{shown(path)} ({reason})")
@@ -469,7 +471,7 @@ class ParquetReader:
         file.check(self._wanted)
         return file
 
-    def _read_table(self, file: TableFile, piece: Piece, path: bytes) -> Iterator[Columns]:
+    def _read_with_pyarrow(self, file: TableFile, piece: Piece, path: bytes) -> Iterator[Columns]:
         """Yields the batches of a piece, read with pyarrow. A ``piece.stop`` of -1 means the end of the row group."""
         self._is_native = False
         table = self._table
@@ -510,12 +512,12 @@ def sampled_chunks(path: bytes, columns: Sequence[Column], places: int) -> list[
     with open_input(path) as fd, reading(path):
         footer = read_footer(ranges_of(fd), path)
     leaves = leaves_under(footer, columns)
-    groups = (piece.group for piece in _sampled(footer, places) if not piece.start)
+    groups = (piece.group for piece in _sample_pieces(footer, places) if not piece.start)
     chunks = [footer.chunk(group, leaf) for group in groups for leaf in leaves]
     return [(path, chunk.start, chunk.start + min(chunk.size, SAMPLE_BYTES)) for chunk in chunks]
 
 
-def _sampled(footer: Footer, places: int) -> Iterator[Piece]:
+def _sample_pieces(footer: Footer, places: int) -> Iterator[Piece]:
     """Yields at most ``places`` disjoint row ranges whose starts are spread evenly over a file."""
     groups = [group for group in footer.row_groups if group.rows]
     for group in groups[:: -(-len(groups) // places) or 1]:
@@ -524,7 +526,7 @@ def _sampled(footer: Footer, places: int) -> Iterator[Piece]:
         yield from [Piece(group, start, min(group.rows, start + rows)) for start in range(0, group.rows, step)]
 
 
-def _overflow_in(folder: bytes) -> Callable[[int], memoryview]:
+def _overflow_allocator(folder: bytes) -> Callable[[int], memoryview]:
     """Returns an allocator of buffers that are mapped from temporary files in ``folder``."""
 
     @functools.cache

@@ -63,14 +63,16 @@ class Pruner:
         for condition, names in zip(self.where, self._names, strict=True):
             columns = [column for column in self._columns if column.name in names]
             ranges = [file.ranges(group, columns) for group in remaining]
-            if len(remaining) < 2 or not _is_true_of_common(condition, names, ranges):
+            if len(remaining) < 2 or not _may_hold_in_intersection(condition, names, ranges):
                 remaining = [
                     group for group, stats in zip(remaining, ranges, strict=True) if may_be_true(condition, stats)
                 ]
         return remaining
 
 
-def _is_true_of_common(condition: Expression, names: Sequence[str], group_stats: Sequence[dict[str, Range]]) -> bool:
+def _may_hold_in_intersection(
+    condition: Expression, names: Sequence[str], group_stats: Sequence[dict[str, Range]]
+) -> bool:
     """Returns whether a predicate may be true within the intersection of all row groups' value ranges.
 
     If so, it can prune no row group, and need not be tested on each. This is the usual case for unsorted data.
@@ -134,7 +136,7 @@ def leaves_under(footer: Footer, columns: Sequence[Column]) -> list[Leaf]:
     return [leaf for leaf in footer.schema.leaves if leaf.path[0] in roots]
 
 
-class _Shares:
+class _WorkDistribution:
     """Maps fractions of a file's work to rows, using prefix sums over its row groups.
 
     The work of a row group is the bytes of the requested columns, plus one per row.
@@ -186,10 +188,10 @@ class _Shares:
         return index, self._groups[index].rows * before // (before + after) // BATCH * BATCH
 
 
-_last: tuple[Footer, object, _Shares] | None = None
+_last: tuple[Footer, object, _WorkDistribution] | None = None
 
 
-def _shares_of(footer: Footer, columns: tuple[Column, ...], pruner: Pruner) -> _Shares:
+def _shares_of(footer: Footer, columns: tuple[Column, ...], pruner: Pruner) -> _WorkDistribution:
     """Returns how a file's work is distributed over its row groups.
 
     The last result is cached, because consecutive tasks of a process usually read the same file.
@@ -199,6 +201,6 @@ def _shares_of(footer: Footer, columns: tuple[Column, ...], pruner: Pruner) -> _
     # repr() distinguishes the literals 1, 1.0 and True, which compare equal.
     key = (columns, repr(pruner.where))
     if last is None or last[0] is not footer or last[1] != key:
-        last = (footer, key, _Shares(footer, columns, pruner))
+        last = (footer, key, _WorkDistribution(footer, columns, pruner))
         _last = last
     return last[2]

@@ -29,7 +29,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.formats.codecs.decompression import Reading
+    from mrcore.formats.codecs.decompression import ReadInto
 
 WINDOW = 1 << 20
 # The bytes read at a time while searching for the end of a record. The step doubles up to the maximum.
@@ -73,21 +73,21 @@ class TextBorders:
 
     def __init__(self, tokenizer: str) -> None:
         self._table = CountTable(tokenizer)
-        self._seen = 0  # the text from the requested offset up to here has no boundary
+        self._searched_until = 0  # the text from the requested offset up to here has no boundary
 
     def open(self, fd: int) -> None:
         pass
 
     def find(self, fd: int, start: int, at: int, end: int, *, final: bool) -> int | None:
         """Returns the first token boundary at or after ``at``, or None if more text is needed."""
-        at = max(at, self._seen)
+        at = max(at, self._searched_until)
         while at < end:
             data = os.pread(fd, min(WINDOW, end - at + 1), at - 1)
             boundary = at - 1 + self._table.align(data, 1)
             if boundary < at - 1 + len(data):
                 return boundary
             at = boundary
-            self._seen = boundary
+            self._searched_until = boundary
         return end if final else None
 
 
@@ -170,20 +170,20 @@ class PieceCutter:
     """
 
     def __init__(
-        self, read: Reading, borders: Borders, on_write: Callable[[int], None] = lambda size: None, start: int = 0
+        self, read: ReadInto, borders: Borders, on_write: Callable[[int], None] = lambda size: None, start: int = 0
     ) -> None:
         self._read = read
         self._borders = borders
-        self._taken = on_write
+        self._reserve_disk = on_write
         self._buffer = bytearray(WINDOW)
         self._start = start  # the offset of the next piece
-        self._left = b""  # the text already read past the end of the previous piece
-        self._is_whole = False  # whether the text has been read to its end
+        self._read_ahead = b""  # the text already read past the end of the previous piece
+        self._is_at_end = False  # whether the text has been read to its end
 
     @property
     def is_done(self) -> bool:
         """Whether all of the text has been written to pieces."""
-        return self._is_whole and not self._left
+        return self._is_at_end and not self._read_ahead
 
     def write(self, fd: int, until: int) -> Piece:
         """Writes the next piece into the empty file ``fd``, and returns its location.
@@ -198,9 +198,9 @@ class PieceCutter:
         if start:
             _write(fd, self._borders.header, 0)
             _write(fd, b"\n", start - 1)
-        self._taken(len(self._left))
-        _write(fd, self._left, start)
-        end = start + len(self._left)
+        self._reserve_disk(len(self._read_ahead))
+        _write(fd, self._read_ahead, start)
+        end = start + len(self._read_ahead)
         step = _STEP_LEAST
         # Copy the text up to the nominal end of the piece.
         while end < until or until < 0:
@@ -215,7 +215,7 @@ class PieceCutter:
             boundary = end
         # Copy more text, in growing steps, until it contains a record boundary.
         while boundary is None:
-            boundary = self._borders.find(fd, start, until, end, final=self._is_whole)
+            boundary = self._borders.find(fd, start, until, end, final=self._is_at_end)
             target_end = end + step
             while boundary is None and end < target_end and (count := self._read_more(fd, end, target_end - end)):
                 end += count
@@ -223,20 +223,20 @@ class PieceCutter:
         if not start:
             self._borders.open(fd)
         # The text after the boundary belongs to the next piece.
-        self._left = _read(fd, boundary, end)
+        self._read_ahead = _read(fd, boundary, end)
         os.ftruncate(fd, boundary)
         self._start = boundary
         return Piece(start, boundary, rows)
 
     def _read_more(self, fd: int, offset: int, bytes_max: int) -> int:
         """Copies up to ``bytes_max`` more bytes of text to ``offset`` in the file. Returns the count, 0 at the end."""
-        if self._is_whole:
+        if self._is_at_end:
             return 0
         with memoryview(self._buffer) as view:
             count = self._read(view[:bytes_max])
-            self._taken(count)
+            self._reserve_disk(count)
             _write(fd, view[:count], offset)
-        self._is_whole = not count
+        self._is_at_end = not count
         return count
 
 

@@ -186,10 +186,10 @@ def _kinds_of(stats: Range) -> list[Range]:
 
 def _results(expression: Expression, kinds: Mapping[str, Range]) -> Results:
     """Returns the possible results of a boolean expression, if each column is within its range in ``kinds``."""
-    return fold(expression, functools.partial(_of_leaf, kinds), functools.partial(_of_call, kinds))
+    return fold(expression, functools.partial(_leaf_results, kinds), functools.partial(_call_results, kinds))
 
 
-def _of_leaf(kinds: Mapping[str, Range], leaf: Col | Lit) -> Results:
+def _leaf_results(kinds: Mapping[str, Range], leaf: Col | Lit) -> Results:
     """Returns the possible truth values of a literal or a boolean column."""
     if isinstance(leaf, Lit):
         return frozenset((leaf.value,)) if isinstance(leaf.value, bool | None) else _ANY
@@ -199,7 +199,7 @@ def _of_leaf(kinds: Mapping[str, Range], leaf: Col | Lit) -> Results:
     return _ANY if stats.least is None else frozenset((stats.least, stats.most))
 
 
-def _of_call(kinds: Mapping[str, Range], call: Call, results: list[Results]) -> Results:
+def _call_results(kinds: Mapping[str, Range], call: Call, results: list[Results]) -> Results:
     """Returns the possible truth values of a call, given those of its arguments in ``results``."""
     operation = call.operation
     arguments = call.arguments
@@ -209,15 +209,15 @@ def _of_call(kinds: Mapping[str, Range], call: Call, results: list[Results]) -> 
         combine = _both if operation == "and" else _either
         return frozenset(combine(*pair) for pair in itertools.product(*results))
     if operation == IS_IN:
-        return _looked_up(_range_of(arguments[0], kinds), _sorted(arguments[1]))
+        return _is_in_results(_range_of(arguments[0], kinds), _sorted(arguments[1]))
     if operation == "is_null" and isinstance(arguments[0], Col) and arguments[0].name in kinds:
         return frozenset((not kinds[arguments[0].name].has_values,))
     if operation in ("equal", "less"):
-        return _compared(operation, *[_range_of(argument, kinds) for argument in arguments])
+        return _comparison_results(operation, *[_range_of(argument, kinds) for argument in arguments])
     return _ANY
 
 
-def _looked_up(stats: Range, values: list[Any]) -> Results:
+def _is_in_results(stats: Range, values: list[Any]) -> Results:
     """Returns the possible results of ``is_in`` for a column range and a sorted list of values.
 
     Only the first value at or above the range's minimum needs to be compared.
@@ -227,7 +227,7 @@ def _looked_up(stats: Range, values: list[Any]) -> Results:
     index = bisect.bisect_left(values, _rank(stats.least), key=_rank)
     if index == len(values):
         return frozenset((False, None) if stats.has_nulls else (False,))
-    return _compared("equal", stats, Range(values[index], values[index], has_nulls=False))
+    return _comparison_results("equal", stats, Range(values[index], values[index], has_nulls=False))
 
 
 @functools.lru_cache(4)
@@ -295,7 +295,7 @@ def _range_of_times(texts: Range) -> Range:
     return Range(first, last, has_nulls=True)
 
 
-def _compared(operation: str, a: Range, b: Range) -> Results:
+def _comparison_results(operation: str, a: Range, b: Range) -> Results:
     """Returns the possible results of ``less`` or ``equal`` for two values within the ranges ``a`` and ``b``."""
     if not a.has_values or not b.has_values:
         return frozenset((None,))
@@ -309,14 +309,14 @@ def _compared(operation: str, a: Range, b: Range) -> Results:
     if a.has_nulls or b.has_nulls:  # a conversion may have failed
         outcomes.add(None)
     if operation == "less":
-        if less(a.least, b.most) or _goes_on(b, a.least):
+        if less(a.least, b.most) or _truncated_max_may_exceed(b, a.least):
             outcomes.add(True)
-        if not less(a.most, b.least) or _goes_on(a, b.least):
+        if not less(a.most, b.least) or _truncated_max_may_exceed(a, b.least):
             outcomes.add(False)
         return frozenset(outcomes)
     # The values can be equal unless the ranges are disjoint.
-    is_a_below_b = less(a.most, b.least) and not _goes_on(a, b.least)
-    are_disjoint = is_a_below_b or (less(b.most, a.least) and not _goes_on(b, a.least))
+    is_a_below_b = less(a.most, b.least) and not _truncated_max_may_exceed(a, b.least)
+    are_disjoint = is_a_below_b or (less(b.most, a.least) and not _truncated_max_may_exceed(b, a.least))
     if not are_disjoint:
         outcomes.add(True)
     # They can differ unless both ranges are the same single, untruncated value.
@@ -325,6 +325,6 @@ def _compared(operation: str, a: Range, b: Range) -> Results:
     return frozenset(outcomes)
 
 
-def _goes_on(stats: Range, value: Any) -> bool:
+def _truncated_max_may_exceed(stats: Range, value: Any) -> bool:
     """Returns whether the range's maximum is a truncated prefix of ``value``, so the true maximum may exceed it."""
     return stats.is_cut and bytes(value).startswith(stats.most)

@@ -27,10 +27,10 @@ from typing import NamedTuple
 from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import LET, Call, Col, Expression, Lit, columns_in, compact, fold
 from mrcore.engine.expr.predicates import conjunction, conjuncts
-from mrcore.engine.operators.row_spec import Lookup, Select, Where, prune, take_step
+from mrcore.engine.operators.row_spec import Lookup, Select, Where, prune, apply_to_schema
 from mrcore.engine.operators.row_steps import CompiledSteps, RowProgram
 from mrcore.engine.scan.pruning import is_always_true, renamed
-from mrcore.formats.parquet.parquet_statistics import counts_of
+from mrcore.formats.parquet.parquet_statistics import integer_bounds
 from mrcore.formats.row_form import PLAIN_TYPES, Column
 from mrcore.kernels.formats.scan_filter import Condition, Filter
 from mrcore.kernels.join.lookup import KeyFilter
@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 
 STEPS_MAX = 32  # the maximum number of steps that are searched for conditions
 PROOF_GAP_MAX = 64  # the maximum backoff, in row groups, between attempts to prove conditions from statistics
-_COUNTED = frozenset(("int", "date", *DECIMALS))
+_INT64_BACKED_TYPES = frozenset(("int", "date", *DECIMALS))
 Ends = tuple[int, int] | None  # the minimum and maximum of a column, or None if they are unknown
 
 
@@ -98,7 +98,7 @@ class Pushdown:
         self.steps = tuple(self._analyze(columns, steps, tables))
         self.names = frozenset([name for test in self._tests for name in test.names])
         # Whether a guard may overflow, by its index and the bit widths of its columns' largest magnitudes.
-        self._verdicts: dict[tuple[int, ...], bool] = {}
+        self._overflow_cache: dict[tuple[int, ...], bool] = {}
         self._conditions: list[Condition] = []
         self._indices: dict[str, int] = {}
         self._proof_gap = 0
@@ -143,7 +143,9 @@ class Pushdown:
                 safe_guards += 1
             if safe_guards < guards:
                 break
-            if isinstance(test, KeyFilter) and _are_disjoint(test, _ends(footer, group, self._columns[names[0]])):
+            if isinstance(test, KeyFilter) and _are_disjoint(
+                test, _int64_bounds(footer, group, self._columns[names[0]])
+            ):
                 return None
             if index not in proven:
                 active_conditions.append(self._conditions[index])
@@ -170,13 +172,13 @@ class Pushdown:
         Bounds are rounded up to powers of two, so that similar row groups share a cached result.
         """
         names, steps = self._guards[guard]
-        column_bounds = [_ends(footer, group, self._columns[name]) for name in names]
+        column_bounds = [_int64_bounds(footer, group, self._columns[name]) for name in names]
         bit_widths = [64 if bounds is None else max(map(abs, bounds)).bit_length() for bounds in column_bounds]
         key = (guard, *bit_widths)
-        if key not in self._verdicts:
+        if key not in self._overflow_cache:
             magnitudes = {index: (1 << bits) - 1 for index, bits in enumerate(bit_widths) if bits < 64}
-            self._verdicts[key] = steps.may_fail(magnitudes)
-        return self._verdicts[key]
+            self._overflow_cache[key] = steps.may_fail(magnitudes)
+        return self._overflow_cache[key]
 
     def _condition_of(self, scan_test: _Test) -> Condition:
         """Compiles a pushed-down condition for the scan kernel."""
@@ -205,7 +207,7 @@ class Pushdown:
         types = {column.name: column for column in columns}
         is_leading = True
         for index, step in enumerate(steps[:count]):
-            if not isinstance(step, Where | Select | Lookup) or not self._note_risks(step, definitions, types):
+            if not isinstance(step, Where | Select | Lookup) or not self._add_overflow_guards(step, definitions, types):
                 count = index
                 break
             if isinstance(step, Where):
@@ -214,7 +216,7 @@ class Pushdown:
             yield step
             if isinstance(step, Lookup):
                 is_leading = False
-                self._add_keys(step, definitions, tables)
+                self._add_join_key_filters(step, definitions, tables)
                 new_columns: dict[str, Expression | None] = {new: None for new, _ in step.taken}
             else:
                 new_columns = {name: _inlined(expression, definitions) for name, expression in step.columns}
@@ -223,12 +225,14 @@ class Pushdown:
             definitions = {
                 name: expression for name, expression in {**retained, **new_columns}.items() if expression is not None
             }
-            take_step(types, step)
+            apply_to_schema(types, step)
         if self.sorted_by and count == len(steps):
             self._add_sort_key(definitions)
         yield from steps[count:]
 
-    def _note_risks(self, step: RowStep, definitions: Mapping[str, Expression], columns: Mapping[str, Column]) -> bool:
+    def _add_overflow_guards(
+        self, step: RowStep, definitions: Mapping[str, Expression], columns: Mapping[str, Column]
+    ) -> bool:
         """Records each expression of a step that may overflow. Returns whether conditions may move ahead of it."""
         for expression in _expressions_of(step):
             if not isinstance(expression, Call):
@@ -287,7 +291,9 @@ class Pushdown:
         if leading:
             self._tests.append(_Test(Select(tuple(leading)), names, len(self._guards)))
 
-    def _add_keys(self, step: Lookup, definitions: Mapping[str, Expression], tables: Sequence[LookupTable]) -> None:
+    def _add_join_key_filters(
+        self, step: Lookup, definitions: Mapping[str, Expression], tables: Sequence[LookupTable]
+    ) -> None:
         """Pushes down the build side's key filters, for each join key that is an input column of the same type."""
         if step.how in ("left", "anti", "cross"):
             return
@@ -331,12 +337,12 @@ def _inlined(expression: Expression, definitions: Mapping[str, Expression]) -> E
     return compact(fold(expression, of_leaf, lambda call, arguments: Call(call.operation, tuple(arguments))))
 
 
-def _ends(footer: Footer, group: RowGroup, column: Column) -> Ends:
+def _int64_bounds(footer: Footer, group: RowGroup, column: Column) -> Ends:
     """Returns the minimum and maximum of an int, decimal or date column in a row group as int64, or None if unknown."""
     leaf = footer.schema.columns.get(".".join(column.path) or column.name)
-    if leaf is None or leaf.type is None or leaf.type.kind != column.type or column.type not in _COUNTED:
+    if leaf is None or leaf.type is None or leaf.type.kind != column.type or column.type not in _INT64_BACKED_TYPES:
         return None
-    return counts_of(footer.statistics(group, leaf), leaf)
+    return integer_bounds(footer.statistics(group, leaf), leaf)
 
 
 def _are_disjoint(keys: KeyFilter, bounds: Ends) -> bool:

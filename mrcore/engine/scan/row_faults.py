@@ -3,5 +3,5 @@
 ROW_SHARE = 8  # a row may take an eighth of the memory
 
 
-class Doubt(Exception):
+class UnverifiedRowError(Exception):
     """A row appears malformed or too long, but the cause may be a wrong guess of the span's first row."""

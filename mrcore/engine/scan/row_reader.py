@@ -9,9 +9,9 @@ import os
 from typing import Any, cast
 
 from mrcore.engine.scan.row_faults import ROW_SHARE as ROW_SHARE
-from mrcore.engine.scan.row_faults import Doubt as Doubt
+from mrcore.engine.scan.row_faults import UnverifiedRowError as UnverifiedRowError
 from mrcore.engine.spec import RowSource, Span
-from mrcore.formats.registry import ARROW_MEMORY, SCAN_LEAST, SCAN_SHARE
+from mrcore.formats.registry import ARROW_MEMORY, SCAN_BYTES_MIN, SCAN_SHARE
 from mrcore.formats.row_form import Column, Columnar, ColumnFiles, Csv
 
 TYPE_CHECKING = False
@@ -79,7 +79,7 @@ def _scan_bytes(spans: Sequence[Span], memory: int) -> int:
     The cap is needed because a cluster worker may have less memory than the planner assumed.
     """
     planned = max([span.reader_bytes for span in spans], default=0) or ARROW_MEMORY
-    return min(planned, max(SCAN_LEAST, memory // SCAN_SHARE))
+    return min(planned, max(SCAN_BYTES_MIN, memory // SCAN_SHARE))
 
 
 def read_rows(path: bytes, columns: tuple[Column, ...], delimiter: str = ",") -> Iterator[dict[str, Any]]:

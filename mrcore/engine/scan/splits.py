@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from mrcore.base.config import TAPER
 from mrcore.engine.scan.packed_splits import equal_pieces_of, pieces_of
 from mrcore.engine.spec import Span
-from mrcore.formats.discovery.inputs import LOOK_BYTES, Input
+from mrcore.formats.discovery.inputs import SNIFF_FILE_BYTES_MIN, Input
 from mrcore.storage.inputs.remote_files import find_remote
 
 TYPE_CHECKING = False
@@ -60,13 +60,13 @@ def plan_equal_splits(
     work_per_task = max(1, work // count)
     # A full split has weight TAPER and a tapered split weight 1. The prefix sums give the task boundaries.
     *ends, total_weight = accumulate([TAPER] * (count - tapered) + [1] * tapered)
-    filler = _Filler([work * end // total_weight for end in ends])
+    filler = _EqualSplitBuilder([work * end // total_weight for end in ends])
     for document, source in enumerate(inputs):
         size = source.bytes
         span = _whole_span(source, document)
         standalone_spans = [span] if source.size is None else []
         # A small file may turn out to be compressed, and is then read as a whole.
-        can_cut = size >= LOOK_BYTES and not (whole or source.is_guess)
+        can_cut = size >= SNIFF_FILE_BYTES_MIN and not (whole or source.is_guess)
         if can_cut and source.packing and source.path not in uncut:
             standalone_spans = equal_pieces_of(source, document, round(size / work_per_task), entries_of)
             standalone_spans = standalone_spans or pieces_of(source, document, piece_bytes, total, entries_of)
@@ -147,37 +147,37 @@ def _whole_span(source: Input, document: int) -> Span:
     )
 
 
-class _Filler:
+class _EqualSplitBuilder:
     """Assigns spans to tasks so that each task ends near its entry of ``ends``, in cumulative bytes of work."""
 
     def __init__(self, ends: list[int]) -> None:
         self.tasks: list[tuple[Span, ...]] = []
         self._ends = [1 << 63, *reversed(ends)]  # a stack with the end of the current task on top
         self._spans: list[Span] = []  # the spans of the current task
-        self._at = 0  # the cumulative work before the next span
+        self._work_assigned = 0  # the cumulative work before the next span
 
     def cut(self, span: Span) -> None:
         """Adds an uncompressed file, and splits it at each task boundary that falls inside it."""
-        self._close_before(self._at + SLACK)
-        while (stop := span.start + self._ends[-1] - self._at) < span.stop - SLACK:
+        self._close_before(self._work_assigned + SLACK)
+        while (stop := span.start + self._ends[-1] - self._work_assigned) < span.stop - SLACK:
             self._spans.append(replace(span, stop=stop))
-            self._at = self._ends.pop()
+            self._work_assigned = self._ends.pop()
             span = replace(span, start=stop)
             self.close()
         self._spans.append(span)
-        self._at += span.stop - span.start + FILE_COST
+        self._work_assigned += span.stop - span.start + FILE_COST
 
     def add(self, span: Span, size: int) -> None:
         """Adds an unsplittable file with ``size`` bytes of text to the task that covers its midpoint."""
-        self._close_before(self._at + size // 2)
+        self._close_before(self._work_assigned + size // 2)
         self._spans.append(span)
-        self._at += size + FILE_COST
+        self._work_assigned += size + FILE_COST
 
     def add_tasks(self, spans: list[Span], size: int) -> None:
         """Adds a task for each span of one input."""
         self.close()
         self.tasks += [(span,) for span in spans]
-        self._at += size + FILE_COST
+        self._work_assigned += size + FILE_COST
 
     def close(self) -> None:
         """Ends the current task."""

@@ -73,7 +73,7 @@ class TableReader:
         self._file: TableFile
         self._arrays = list[Any]()  # the Arrow array of each column in the last record batch
         self._first_row = 0  # the row number in the file at which that batch starts
-        self._numbers: Sequence[int] = ()  # the row number in the file of each of its rows
+        self._row_numbers: Sequence[int] = ()  # the row number in the file of each of its rows
         self.rows = 0
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
@@ -81,7 +81,7 @@ class TableReader:
         if not self._is_whole:
             return self.columns.dicts(self._names), list(self.places())
         rows = dicts_of(self._names, list(map(self._file.objects_of, self._arrays, self._wanted)))
-        return rows if self._names else [{} for _ in self._numbers], list(self._numbers)
+        return rows if self._names else [{} for _ in self._row_numbers], list(self._row_numbers)
 
     def _objects(self) -> dict[int, list[Any]]:
         """Returns the Python values of the non-primitive columns for the current batch, by column index."""
@@ -89,15 +89,15 @@ class TableReader:
         rows = self.columns.rows
         for index, (array, column) in enumerate(zip(self._arrays, map(logical_column, self._wanted), strict=True)):
             if column.type not in PLAIN_TYPES:
-                (cast_array,) = self._file.as_stated([array.slice(self._reader.at - rows, rows)], [column])
+                (cast_array,) = self._file.cast_to_column_types([array.slice(self._reader.at - rows, rows)], [column])
                 values_by_index[index] = self._file.objects_of(cast_array, column)
         return values_by_index
 
     def places(self) -> Sequence[int]:
         """Returns the number of each row of the last batch in its file."""
         if self._is_whole:
-            return self._numbers
-        return self._numbers[self._reader.at - self.columns.rows : self._reader.at]
+            return self._row_numbers
+        return self._row_numbers[self._reader.at - self.columns.rows : self._reader.at]
 
     @property
     def batch(self) -> Batch | None:
@@ -147,24 +147,24 @@ class TableReader:
         self._file = file
         self._first_row = first_row
         sampled_rows = None
-        self._numbers = range(first_row, first_row + batch.num_rows)
+        self._row_numbers = range(first_row, first_row + batch.num_rows)
         if self._sample is not None:
-            sampled_rows = drawn(self._numbers, self._sample.salt(path), self._sample.fraction)
-            self._numbers = [self._numbers[row] for row in sampled_rows]
+            sampled_rows = drawn(self._row_numbers, self._sample.salt(path), self._sample.fraction)
+            self._row_numbers = [self._row_numbers[row] for row in sampled_rows]
         self._arrays = file.columns_of(batch, self._wanted, sampled_rows)
         if self._is_whole:
-            self._arrays = file.as_stated(self._arrays, self._wanted)
-            self.rows += len(self._numbers)
+            self._arrays = file.cast_to_column_types(self._arrays, self._wanted)
+            self.rows += len(self._row_numbers)
             yield self.columns
         else:
             arrays_by_name = dict(zip(self._names, self._arrays, strict=True))
             # Arrays are passed through only for large slices, because each produces a separate record batch.
-            indices = self._pass_arrays(arrays_by_name if len(self._numbers) >= BATCH else {})
+            indices = self._pass_arrays(arrays_by_name if len(self._row_numbers) >= BATCH else {})
             arrays = list(map(indices.get, self._names, self._arrays))
             native_columns = [
                 Column(column.name, "binary") if column.name in indices else column for column in self._wanted
             ]
-            self._reader.begin(len(self._numbers), *file.buffers_of(arrays, native_columns))
+            self._reader.begin(len(self._row_numbers), *file.buffers_of(arrays, native_columns))
             yield from self._columns(path)
             self._pass_arrays({})  # the native scan may read the next rows
 
@@ -176,7 +176,7 @@ class TableReader:
                 yield self.columns
         except (ValueError, OverflowError) as error:
             column = self._wanted[error.args[0]]
-            row = self._numbers[error.args[1]]
+            row = self._row_numbers[error.args[1]]
             is_time = column.type in ("date", "timestamp")
             user_error = bad_time(path, row, column.name) if is_time else bad_value(path, row, column)
             raise user_error from user_error.__cause__

@@ -15,8 +15,8 @@ from mrcore.base.config import MIB, show_size
 from mrcore.engine.text.combiner import TokenTooLong, UndecodableText
 from mrcore.errors import BudgetError, shown
 from mrcore.formats.codecs.compressed import HEAD_BYTES, check_head, large_window, packing_of
-from mrcore.formats.codecs.decompression import WINDOW_FREE, Decompressor, memory_of, window_error
-from mrcore.formats.discovery.content import content_of, not_text
+from mrcore.formats.codecs.decompression import DEFAULT_WINDOW_LIMIT, Decompressor, memory_of, window_error
+from mrcore.formats.discovery.content import content_of, not_text_error
 from mrcore.formats.json.json_words import report_json_pipe
 from mrcore.kernels.base.fault import TruncatedError
 from mrcore.storage.filesystem.files import reading
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import Span
     from mrcore.engine.text.keys import KeyFeed
-    from mrcore.formats.codecs.decompression import Reading
+    from mrcore.formats.codecs.decompression import ReadInto
 
 STREAM_BUFFER = 1 << 20  # bytes per read of a stream; fits the L2 cache
 ALIGN_BYTES = 64 << 10  # bytes read at a time from a remote file to find the end of a token
@@ -258,10 +258,12 @@ def _feed_stream(
                 continue
             head = bytes(buffer[: min(buffered_bytes, HEAD_BYTES)])
             if content := content_of(path, head, is_text=True):
-                raise not_text(path, content)
+                raise not_text_error(path, content)
             if packing := packing_of(path, head):
                 check_window(path, packing, feed)
-                return _feed_packed(feed, path, _behind(bytes(buffer[:buffered_bytes]), read), packing, progress)
+                return _feed_packed(
+                    feed, path, _prefixed_reader(bytes(buffer[:buffered_bytes]), read), packing, progress
+                )
             look = False
             is_pipe_start = True
         if is_pipe_start:
@@ -284,7 +286,7 @@ def _feed_stream(
             buffer[:buffered_bytes] = buffer[bytes_fed : bytes_fed + buffered_bytes]
 
 
-def _feed_packed(feed: KeyFeed, path: bytes, read: Reading, packing: str, progress: Callable[[int], None]) -> int:
+def _feed_packed(feed: KeyFeed, path: bytes, read: ReadInto, packing: str, progress: Callable[[int], None]) -> int:
     """Decompresses a stream of format ``packing`` and feeds its text. Returns the number of bytes fed."""
     text = Decompressor(read, packing, path)
     return _feed_stream(feed, path, lambda view, _: text.readinto(view), progress, is_pipe_start=True)
@@ -297,11 +299,11 @@ def check_window(path: bytes, packing: str, feed: KeyFeed) -> None:
         BudgetError: the window does not fit.
     """
     needed = memory_of(packing) + TASK_BYTES
-    if large_window(packing) > WINDOW_FREE and needed > feed.sink.memory:
+    if large_window(packing) > DEFAULT_WINDOW_LIMIT and needed > feed.sink.memory:
         raise window_error(path, packing, f"give the job -j 1 and --memory {show_size(needed + 64 * MIB)} or more")
 
 
-def _behind(prefix: bytes, read: Callable[[memoryview, int], int]) -> Reading:
+def _prefixed_reader(prefix: bytes, read: Callable[[memoryview, int], int]) -> ReadInto:
     """Returns a read function that first returns the bytes of ``prefix``, and then delegates to ``read``."""
     unread_prefix = prefix
 

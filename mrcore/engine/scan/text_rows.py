@@ -3,7 +3,8 @@
 A span owns the rows that begin in it. A CSV span may begin inside quotes, so unless the source is ``certain``, the
 reader guesses where its first row starts, and the driver verifies the guess afterwards
 (:mod:`mrcore.runtime.stages.csv_splits`). Until then a malformed row may be the result of a wrong guess, so it only
-raises ``Doubt``. That also avoids the pass over the file that computes the row number for the error message.
+raises ``UnverifiedRowError``. That also avoids the pass over the file that computes the row number for the error
+message.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ import msgspec
 from mrcore.engine.scan.csv_rows import WINDOW, CsvRows, fault_end
 from mrcore.engine.scan.json_rows import JsonRows
 from mrcore.engine.scan.row_boundaries import LOOK_AHEAD, RowFinder, is_cut, next_line
-from mrcore.engine.scan.row_faults import ROW_SHARE, Doubt
+from mrcore.engine.scan.row_faults import ROW_SHARE, UnverifiedRowError
 from mrcore.engine.skipped_rows import TEXT_BYTES, SkipLog, SkippedRow
 from mrcore.engine.spec import RowRange, RowSource, Span
 from mrcore.errors import BudgetError, InputError, shown
@@ -70,7 +71,8 @@ class RowReader:
         self.pruned = 0
         self.ranges: list[RowRange] = []
         self._is_guess = False  # whether the first row of the span was guessed
-        self._passed = 0  # for CSV, the rows read before this span; otherwise the lines of this span before the buffer
+        # For CSV, the rows read before this span; otherwise the lines of this span before the buffer.
+        self._row_count_base = 0
         self.batch = None  # only a ParquetReader can have a pyarrow record batch
         self._files = files_of(source, memory)
         self.columns: Columns = self._files.columns
@@ -81,8 +83,8 @@ class RowReader:
         self._reader: TextReader
         self._open: tuple[int, Span]  # the descriptor and span of the current file
         # The offsets of the rows of the last batch, if any rows were dropped from it.
-        self._kept: list[int] | None = None
-        self._others = 0  # the number of rows dropped by sampling
+        self._kept_offsets: list[int] | None = None
+        self._unsampled_rows = 0  # the number of rows dropped by sampling
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
         """Returns the rows of the last batch as dicts, and their byte offsets in the file.
@@ -98,7 +100,7 @@ class RowReader:
         try:
             rows = self.columns.dicts(names)
         except msgspec.DecodeError:
-            rows, starts = self._sound(names, starts, self._files)
+            rows, starts = self._decode_valid_rows(names, starts, self._files)
         for row in rows:
             line = row.pop(None, None)  # the whole line, if it has keys outside the schema
             if line is not None:
@@ -107,9 +109,9 @@ class RowReader:
 
     def places(self) -> list[int]:
         """Returns the offset of each row of the last batch in its file."""
-        return self._reader.starts(self._base) if self._kept is None else self._kept
+        return self._reader.starts(self._base) if self._kept_offsets is None else self._kept_offsets
 
-    def _sound(
+    def _decode_valid_rows(
         self, names: tuple[str | None, ...], starts: list[int], files: JsonRows
     ) -> tuple[list[dict[Any, Any]], list[int]]:
         """Decodes the batch row by row, skipping rows with invalid JSON. Returns the valid rows and their offsets."""
@@ -123,21 +125,21 @@ class RowReader:
                 self._skip_line(offset, str(error), files)
         return rows, valid_offsets
 
-    def _leave_out(self, faults: dict[int, str], files: JsonRows) -> None:
+    def _drop_invalid_rows(self, faults: dict[int, str], files: JsonRows) -> None:
         """Removes the rows in ``faults``, which have invalid JSON, from the batch. Raises at the skip limit."""
         starts = self.places()
         for row, reason in sorted(faults.items()):
             self._skip_line(starts[row], reason, files)
         valid_rows = [row for row in range(len(starts)) if row not in faults]
         self.columns.keep(valid_rows)
-        self._kept = [starts[row] for row in valid_rows]
+        self._kept_offsets = [starts[row] for row in valid_rows]
 
     def _skip_line(self, offset: int, reason: str, files: JsonRows) -> None:
         """Counts and logs the invalid JSON line at ``offset``. Raises BadRecordError if the skip limit is reached."""
         if self.skipped >= self._source.skips:
             raise files.error_of(*self._open, offset, reason) from None
         start = offset - self._base
-        self._note(start, self._reader.next, start, "", f"not JSON: {reason}")
+        self._log_skipped_row(start, self._reader.next, start, "", f"not JSON: {reason}")
         self.skipped += 1
 
     @property
@@ -156,7 +158,7 @@ class RowReader:
         """
         with open_input(span.place, span.state) as fd, reading(span.path):
             if span.cut and not span.start and span.size <= WINDOW and b"\n" not in read_at(fd, span.size, 0):
-                self._skip_stump(fd, span)
+                self._skip_truncated_first_line(fd, span)
                 return
             opened = self._files.open(fd, span.path)
             if opened is None:
@@ -180,7 +182,9 @@ class RowReader:
             elif span.start > data_start:
                 first = next_line(fd, span.start, span.stop)
             self._add_range(span, first, span.stop)
-            self._passed = self.rows + self._others + self.skipped if isinstance(self._files, CsvRows) else 0
+            self._row_count_base = (
+                self.rows + self._unsampled_rows + self.skipped if isinstance(self._files, CsvRows) else 0
+            )
             if self._log is not None:
                 self._log.begin(span.path, goes_on=span.start > data_start)
             try:
@@ -211,7 +215,7 @@ class RowReader:
             # The span has no rows, but the truncation of its compressed file must still be reported.
             self._base = base
             reader.begin(self._buffer)
-            yield from self._read_to_cut(fd, span, reader, 0)
+            yield from self._read_to_truncation(fd, span, reader, 0)
         while base < span.stop:
             self._base = base
             with memoryview(self._buffer) as view:
@@ -227,10 +231,10 @@ class RowReader:
             reader.begin(self._buffer)
             yield from self._read_buffer(fd, span, reader, buffered_bytes, final=is_end and not span.cut)
             if is_end and span.cut:
-                yield from self._read_to_cut(fd, span, reader, buffered_bytes)
+                yield from self._read_to_truncation(fd, span, reader, buffered_bytes)
             parsed_bytes = buffered_bytes if is_end and span.cut else reader.next
             if self._log is not None and not isinstance(self._files, CsvRows):
-                self._passed = self._rows_before(parsed_bytes)
+                self._row_count_base = self._rows_before(parsed_bytes)
             self._progress(min(parsed_bytes, max(0, span.stop - base)))
             reader.end()
             if is_end:
@@ -256,12 +260,12 @@ class RowReader:
         """
         while True:
             while rows := reader.read(buffered_bytes, span.stop - self._base, final):
-                self._kept = None
+                self._kept_offsets = None
                 if self._source.sample is not None:
                     rows = self._take_sample(self._source.sample, span)
                 self.rows += rows
                 if isinstance(self._files, JsonRows) and (faults := self._files.normalize()):
-                    self._leave_out(faults, self._files)
+                    self._drop_invalid_rows(faults, self._files)
                 if self.columns.rows:
                     yield self.columns
             self._files.report(reader, self._buffer, span.path)
@@ -269,12 +273,12 @@ class RowReader:
                 return
             end = fault_end(reader, self._buffer, buffered_bytes, final=final)
             if may_mend and end and (repaired := mended(self._files, reader, self._buffer[reader.next : end])):
-                yield from self._read_apart(fd, span, reader, repaired)
+                yield from self._read_repaired_row(fd, span, reader, repaired)
                 reader.begin(self._buffer, end)
             elif not self._skip(fd, span, reader, self._base, buffered_bytes, final=final):
                 return
 
-    def _read_to_cut(self, fd: int, span: Span, reader: TextReader, buffered_bytes: int) -> Iterator[Columns]:
+    def _read_to_truncation(self, fd: int, span: Span, reader: TextReader, buffered_bytes: int) -> Iterator[Columns]:
         """Yields the last complete rows of a truncated file, and skips the incomplete row after them."""
         text = bytes(self._buffer[:buffered_bytes])
         complete_end = reader.next
@@ -282,54 +286,60 @@ class RowReader:
             complete_end = end
         reader.begin(self._buffer, reader.next)
         yield from self._read_buffer(fd, span, reader, complete_end, final=True)
-        self._skip_cut(span, complete_end, buffered_bytes)
+        self._skip_truncated_tail(span, complete_end, buffered_bytes)
 
-    def _skip_stump(self, fd: int, span: Span) -> None:
+    def _skip_truncated_first_line(self, fd: int, span: Span) -> None:
         """Skips a file that is truncated within its first line, which may be an incomplete header."""
         self._open = (fd, span)
         self._base = 0
-        self._passed = self.rows + self._others + self.skipped if isinstance(self._files, CsvRows) else 0
+        self._row_count_base = (
+            self.rows + self._unsampled_rows + self.skipped if isinstance(self._files, CsvRows) else 0
+        )
         self._buffer[: span.size] = read_at(fd, span.size, 0)
         if self._log is not None:
             self._log.begin(span.path, goes_on=False)
-        self._skip_cut(span, 0, span.size)
+        self._skip_truncated_tail(span, 0, span.size)
         if self._log is not None:
             self._log.end(self._rows_before(0))
 
-    def _skip_cut(self, span: Span, start: int, end: int) -> None:
+    def _skip_truncated_tail(self, span: Span, start: int, end: int) -> None:
         """Counts the lost tail of a truncated file as one skipped row. Raises InputError at the skip limit.
 
         ``start`` and ``end`` are the buffer offsets of the incomplete row.
         """
         if self.skipped >= self._source.skips:
             raise InputError(span.cut)
-        self._note(start, end, start, "", span.cut.partition(":")[0])
+        self._log_skipped_row(start, end, start, "", span.cut.partition(":")[0])
         self.skipped += 1
 
-    def _read_apart(self, fd: int, span: Span, reader: TextReader, text: bytes) -> Iterator[Columns]:
+    def _read_repaired_row(self, fd: int, span: Span, reader: TextReader, text: bytes) -> Iterator[Columns]:
         """Parses the repaired ``text`` in a temporary buffer, in place of the row at which the parser stopped."""
-        saved_state = self._buffer, self._base, self._passed
+        saved_state = self._buffer, self._base, self._row_count_base
         if not isinstance(self._files, CsvRows):
-            self._passed = self._rows_before(reader.next)
+            self._row_count_base = self._rows_before(reader.next)
         self._buffer = bytearray(text)
         self._base = self._base + reader.next
         reader.begin(self._buffer)
         yield from self._read_buffer(fd, span, reader, len(text), final=True, may_mend=False)
-        self._buffer, self._base, self._passed = saved_state
+        self._buffer, self._base, self._row_count_base = saved_state
 
     def _take_sample(self, sample: Sampling, span: Span) -> int:
         """Drops the rows of the current batch that are not in the sample, and returns the number that remain."""
         starts = self._reader.starts(self._base)
         sampled_rows = drawn(starts, sample.salt(span.path), sample.fraction)
         self.columns.keep(sampled_rows)
-        self._kept = [starts[row] for row in sampled_rows]
-        self._others += len(starts) - len(sampled_rows)
+        self._kept_offsets = [starts[row] for row in sampled_rows]
+        self._unsampled_rows += len(starts) - len(sampled_rows)
         return len(sampled_rows)
 
     def _grow(self, span: Span, offset: int) -> None:
         """Doubles the buffer for the long row at ``offset``, or raises if that exceeds the row size limit."""
         if len(self._buffer) > self._memory // ROW_SHARE:
-            raise Doubt if self._is_guess else row_too_long(span.path, offset, len(self._buffer), self._memory)
+            raise (
+                UnverifiedRowError
+                if self._is_guess
+                else row_too_long(span.path, offset, len(self._buffer), self._memory)
+            )
         self._buffer += bytes(len(self._buffer))
 
     def _skip(self, fd: int, span: Span, reader: TextReader, base: int, buffered_bytes: int, *, final: bool) -> bool:
@@ -338,16 +348,16 @@ class RowReader:
         Returns False if the end of the row is not in the buffer yet.
         """
         if self.skipped >= self._source.skips:
-            raise Doubt if self._is_guess else self._files.error(fd, span, reader, base)
+            raise UnverifiedRowError if self._is_guess else self._files.error(fd, span, reader, base)
         resume_offset = fault_end(reader, self._buffer, buffered_bytes, final=final)
         if resume_offset:
             column, reason = self._files.fault_of(reader)
-            self._note(reader.next, resume_offset, reader.fault_at, column, reason)
+            self._log_skipped_row(reader.next, resume_offset, reader.fault_at, column, reason)
             self.skipped += 1
             reader.begin(self._buffer, resume_offset)
         return resume_offset > 0
 
-    def _note(self, start: int, end: int, fault: int, column: str, reason: str) -> None:
+    def _log_skipped_row(self, start: int, end: int, fault: int, column: str, reason: str) -> None:
         """Logs a skipped row. ``start``, ``end`` and the error position ``fault`` are offsets in the buffer."""
         if self._log is None or self._log.is_full:
             return
@@ -365,8 +375,8 @@ class RowReader:
     def _rows_before(self, offset: int) -> int:
         """Returns the number of the span's lines before a buffer offset, or for CSV the span's rows read so far."""
         if not isinstance(self._files, CsvRows):
-            return self._passed + self._buffer.count(b"\n", 0, offset)
-        return self.rows + self._others + self.skipped - self._passed
+            return self._row_count_base + self._buffer.count(b"\n", 0, offset)
+        return self.rows + self._unsampled_rows + self.skipped - self._row_count_base
 
 
 def files_of(source: RowSource, memory: int) -> CsvRows | JsonRows | LineRows:

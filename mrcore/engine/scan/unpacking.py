@@ -25,13 +25,13 @@ import msgspec
 from mrcore.engine.spec import RowSource, TextSource
 from mrcore.errors import InputError
 from mrcore.formats.codecs.compressed import HEAD_BYTES, CompressedError, check_head, kind_of, packing_of
-from mrcore.formats.discovery.content import content_of, not_rows
+from mrcore.formats.discovery.content import content_of, not_rows_error
 from mrcore.formats.discovery.inputs import RECODED, STREAM
 from mrcore.formats.row_form import Columnar
-from mrcore.storage.filesystem.files import is_file_locked, open_apart, reading, writing
+from mrcore.storage.filesystem.files import is_file_locked, open_above_stdio, reading, writing
 from mrcore.storage.inputs.mapped import MAP_MIN, open_input, read_unchanged, sample
 from mrcore.storage.inputs.remote_files import VIRTUAL, is_object
-from mrcore.storage.inputs.streams import memory_file, read_before
+from mrcore.storage.inputs.streams import memory_file, already_read_error
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ def sequential(
         env.progress(0)  # raises if the task has been cancelled
         on_estimate(size)
 
-    return _opened(span, source, env, on_read)
+    return _open_uncompressed(span, source, env, on_read)
 
 
 def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> contextlib.AbstractContextManager[Span]:
@@ -80,11 +80,11 @@ def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> contextli
         InputError: the compressed data is corrupt.
         BudgetError: its text does not fit into the disk budget.
     """
-    return _opened(span, source, env, None)
+    return _open_uncompressed(span, source, env, None)
 
 
 @contextlib.contextmanager
-def _opened(
+def _open_uncompressed(
     span: Span, source: TextSource | RowSource, env: TaskEnv, on_sequential_read: Callable[[int], None] | None
 ) -> Iterator[Span]:
     """Yields a span with the uncompressed text of ``span``.
@@ -114,7 +114,7 @@ def _opened(
     with contextlib.ExitStack() as stack:
         driver_piece = None
         if span.needs_unpacker:
-            driver_piece = _wait(env, env.file(name_of(span, source)), span.path)
+            driver_piece = _wait_for_piece(env, env.file(name_of(span, source)), span.path)
         if driver_piece is not None:
             stack.callback(os.close, driver_piece[0])
         fd, piece = driver_piece or _unpack(stack, span, source, env)
@@ -137,7 +137,7 @@ def _with_packing(span: Span, rows: RowSource | None, encoding: str) -> Span:
     """
     head = sample(span.copy, 0, HEAD_BYTES)
     if rows is not None and (content := content_of(span.path, head)):
-        raise not_rows(span.path, content)
+        raise not_rows_error(span.path, content)
     if span.stop < span.size:
         check_head(span.path, head)
         return span
@@ -291,7 +291,7 @@ def _feed_all(feed: KeyFeed, text: bytes | bytearray | memoryview, size: int) ->
 
 def held_by_unpacking(source: TextSource | RowSource, memory: int) -> int:
     """Returns how many bytes of a task's ``memory`` are reserved for decompression and for reading a text column."""
-    reserved_bytes = max([held(span.packing) for span in source.spans], default=0)
+    reserved_bytes = max([decompression_memory(span.packing) for span in source.spans], default=0)
     if isinstance(source, TextSource) and source.rows is not None:
         from mrcore.engine.scan.row_reader import held_by_reader
 
@@ -299,7 +299,7 @@ def held_by_unpacking(source: TextSource | RowSource, memory: int) -> int:
     return reserved_bytes
 
 
-def held(packing: str) -> int:
+def decompression_memory(packing: str) -> int:
     """Returns the bytes of memory needed to decompress the format ``packing``, or 0 for uncompressed input."""
     if not packing:
         return 0
@@ -317,7 +317,7 @@ def name_of(span: Span, source: TextSource | RowSource) -> bytes:
     return PREFIX + xxhash.xxh3_128_hexdigest(msgspec.msgpack.encode((span.path, span.piece, record_format))).encode()
 
 
-def _wait(env: TaskEnv, path: bytes, source: bytes) -> tuple[int, Piece] | None:
+def _wait_for_piece(env: TaskEnv, path: bytes, source: bytes) -> tuple[int, Piece] | None:
     """Polls until the driver has written a piece. Returns its descriptor and location, or None if it never will."""
     from mrcore.engine.scan.pieces import Piece
 
@@ -329,19 +329,19 @@ def _wait(env: TaskEnv, path: bytes, source: bytes) -> tuple[int, Piece] | None:
             metadata = _read(path)
             if not metadata:
                 return None  # the piece was removed when an earlier attempt finished, but that attempt's output is lost
-            return open_apart(path + TEXT, os.O_RDONLY), Piece.decode(metadata, source)
+            return open_above_stdio(path + TEXT, os.O_RDONLY), Piece.decode(metadata, source)
         except FileNotFoundError:
             if not is_driver_writing:
                 return None
             if pause == _PAUSES_S[0]:
-                os.close(open_apart(path + ASKED, os.O_WRONLY | os.O_CREAT))
+                os.close(open_above_stdio(path + ASKED, os.O_WRONLY | os.O_CREAT))
         env.progress(0)
         time.sleep(pause)
         pause = min(_PAUSES_S[1], 1.5 * pause)
 
 
 def _read(path: bytes) -> bytes:
-    fd = open_apart(path, os.O_RDONLY)
+    fd = open_above_stdio(path, os.O_RDONLY)
     try:
         return os.read(fd, os.fstat(fd).st_size)
     finally:
@@ -361,7 +361,7 @@ def _unpacked(
     from mrcore.formats.codecs.decompression import planned_decompressor
 
     if span.packing == STREAM:
-        raise read_before(span.path)
+        raise already_read_error(span.path)
     reserved_bytes = 0  # charged to the disk budget
 
     def take(size: int) -> None:
@@ -381,7 +381,7 @@ def _unpacked(
     try:
         path = env.file(PREFIX + os.urandom(16).hex().encode())
         with writing(path):
-            fd = open_apart(path, os.O_RDWR | os.O_CREAT | os.O_EXCL)
+            fd = open_above_stdio(path, os.O_RDWR | os.O_CREAT | os.O_EXCL)
         try:
             with contextlib.suppress(FileNotFoundError):  # the driver removes all such files when the step ends
                 os.unlink(path)
@@ -403,7 +403,7 @@ def _unpacked(
                 was_done = cutter.is_done
                 piece = cutter.write(fd, until)
                 if decompressor is not None and decompressor.is_cut and cutter.is_done and not was_done:
-                    piece = piece._replace(cut=str(decompressor.damaged(EOFError())))
+                    piece = piece._replace(cut=str(decompressor.to_input_error(EOFError())))
             yield fd, piece
         finally:
             os.close(fd)

@@ -40,9 +40,11 @@ class Automaton:
         self.start = self._add(node, MATCH)
         tests = list(dict.fromkeys([test for test, _ in self._states]))
         anchors = [test for test in tests if isinstance(test, Anchor)]
-        self.kinds = divided([ALL], [members for anchor in anchors for pair in anchor.contexts for members in pair])
+        self.kinds = refine_byte_classes(
+            [ALL], [members for anchor in anchors for pair in anchor.contexts for members in pair]
+        )
         leaves = [test for test in tests if isinstance(test, int)]
-        self.classes = divided([LINE_FEED, ALL & ~LINE_FEED], [*self.kinds, *leaves])
+        self.classes = refine_byte_classes([LINE_FEED, ALL & ~LINE_FEED], [*self.kinds, *leaves])
 
     def closure(self, states: States, before: int, after: int, visited: set[int]) -> list[int]:
         """Returns the states in the epsilon closure of ``states`` that consume a byte or accept, by preference.
@@ -104,7 +106,7 @@ class Automaton:
             raise TooComplex
 
 
-def divided(parts: list[int], sets: Iterable[int]) -> list[int]:
+def refine_byte_classes(parts: list[int], sets: Iterable[int]) -> list[int]:
     """Splits the byte sets in ``parts`` until each is entirely inside or outside every set in ``sets``."""
     for members in sets:
         parts = [half for part in parts for half in (part & members, part & ~members) if half]

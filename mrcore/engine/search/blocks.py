@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.search.budget import Allowance
     from mrcore.engine.search.sources import Source
-    from mrcore.formats.codecs.decompression import Reading
+    from mrcore.formats.codecs.decompression import ReadInto
 
     Block = tuple[mmap.mmap | bytes, int, int]  # a buffer, and the start and stop of a non-empty range in it
 
@@ -102,7 +102,7 @@ def small_text(source: Source, size_max: int) -> bytes | None:
     """
     if source.state is None or source.encoding or not 0 < source.state.size <= size_max:
         return None
-    if source.is_standard_input or compressed.has_packed_name(source.path):  # some formats have no magic number
+    if source.is_standard_input or compressed.has_compressed_suffix(source.path):  # some formats have no magic number
         return None
     try:
         fd = os.open(source.path, os.O_RDONLY | os.O_CLOEXEC)
@@ -112,7 +112,7 @@ def small_text(source: Source, size_max: int) -> bytes | None:
             os.close(fd)
     except OSError:
         return None
-    return text if len(text) == source.state.size and compressed.is_unmarked(text) else None
+    return text if len(text) == source.state.size and compressed.has_no_magic(text) else None
 
 
 class BlockReader:
@@ -146,7 +146,7 @@ class BlockReader:
         except OSError as error:
             raise read_error(source.name, error) from error
 
-    def _read(self, read: Reading, is_ready: Callable[[], bool], allowance: Allowance) -> Iterator[Block]:
+    def _read(self, read: ReadInto, is_ready: Callable[[], bool], allowance: Allowance) -> Iterator[Block]:
         """Reads text into the thread's buffer, and yields it as blocks of complete lines.
 
         A block is yielded when it is full, or when ``is_ready`` reports that the next read would wait.
@@ -202,15 +202,15 @@ class _RangeReader:
     def __init__(self, fd: int, start: int, stop: int, source: Source) -> None:
         assert source.size is not None
         self._fd = fd
-        self._at = max(0, start - 1)
+        self._offset = max(0, start - 1)
         self._stop = stop
         self._end = source.size  # lowered once the end of the last line is found
         self._is_in_earlier_line = start > 0
 
     def read(self, view: memoryview) -> int:
         """Reads the next bytes of the range's lines into ``view``. Returns their number, or 0 at the end."""
-        while self._at < (self._stop if self._is_in_earlier_line else self._end):
-            offset = self._at
+        while self._offset < (self._stop if self._is_in_earlier_line else self._end):
+            offset = self._offset
             read_size = min(self._end, max(offset, self._stop) + OVERRUN_BYTES) - offset
             if not (count := read_into(self._fd, view[:read_size], offset)):
                 break  # closing the file reports that it has become shorter
@@ -219,7 +219,7 @@ class _RangeReader:
             if last_byte_index < count and (line_feed := bytes(view[last_byte_index:count]).find(b"\n")) >= 0:
                 count = last_byte_index + line_feed + 1
                 self._end = offset + count
-            self._at += count
+            self._offset += count
             if not self._is_in_earlier_line:
                 return count
             # Drop the rest of the line that began before the range.
@@ -231,7 +231,7 @@ class _RangeReader:
         return 0
 
 
-def _utf8_reader(fd: int, source: Source, allowance: Allowance) -> Reading:
+def _utf8_reader(fd: int, source: Source, allowance: Allowance) -> ReadInto:
     """Returns a read function for a source's decompressed text, transcoded to UTF-8 if the user gave an encoding."""
     read = _text_reader(fd, source, allowance)
     if not source.encoding:
@@ -242,7 +242,7 @@ def _utf8_reader(fd: int, source: Source, allowance: Allowance) -> Reading:
     return text_reader(read, "", source.path, source.encoding)
 
 
-def _text_reader(fd: int, source: Source, allowance: Allowance) -> Reading:
+def _text_reader(fd: int, source: Source, allowance: Allowance) -> ReadInto:
     """Returns a read function for the rest of a source, which decompresses it if its first bytes require that."""
     read_more = reader_from(fd) or (lambda view: os.readv(fd, [view]))
     first_bytes = memoryview(bytearray(HEAD_BYTES))
@@ -274,7 +274,7 @@ def _text_reader(fd: int, source: Source, allowance: Allowance) -> Reading:
 
     def read_text(view: memoryview) -> int:
         if not (count := decompressor.readinto(view)) and decompressor.is_cut:
-            raise decompressor.damaged(EOFError())
+            raise decompressor.to_input_error(EOFError())
         return count
 
     return read_text

@@ -9,7 +9,7 @@ from __future__ import annotations
 import functools
 
 from mrcore.engine.search import longest, tree
-from mrcore.engine.search.automaton import TooComplex, divided
+from mrcore.engine.search.automaton import TooComplex, refine_byte_classes
 from mrcore.engine.search.tree import EMPTY, LINE_FEED, Anchor, Choice, Concat, Repeat, byte_range
 from mrcore.errors import UsageError
 from mrcore.kernels.text.characters import class_bits
@@ -108,7 +108,7 @@ def first_is_longest(node: Node, fit: Callable[[Node], Node]) -> Node | None:
     classes = [words, ALL & ~words]
     free_bytes = [1 << byte for byte in range(256) if 1 << byte != LINE_FEED]
     for leaf in leaves:
-        if isinstance(leaf, int) and len(classes := divided(classes, [leaf])) > len(free_bytes):
+        if isinstance(leaf, int) and len(classes := refine_byte_classes(classes, [leaf])) > len(free_bytes):
             raise TooComplex
 
     def bytes_of(members: int) -> int:

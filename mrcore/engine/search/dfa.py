@@ -30,11 +30,11 @@ def dfa_finder(for_lines: Node, for_matches: Node | None) -> DfaFinder | None:
         for_matches: a pattern that selects the same lines and defines the matches, or None if they are not needed.
     """
     try:
-        lines = _table(Automaton(for_lines, STEPS_MAX), is_anchored=False, stops_at_match=True)
+        lines = _build_dfa(Automaton(for_lines, STEPS_MAX), is_anchored=False, stops_at_match=True)
         if for_matches is None:
             return DfaFinder(lines)
-        starts = _table(Automaton(_reversed(for_matches), STEPS_MAX), is_anchored=False)
-        return DfaFinder(lines, starts, _table(Automaton(for_matches, STEPS_MAX), is_anchored=True))
+        starts = _build_dfa(Automaton(_reversed(for_matches), STEPS_MAX), is_anchored=False)
+        return DfaFinder(lines, starts, _build_dfa(Automaton(for_matches, STEPS_MAX), is_anchored=True))
     except TooComplex:
         return None
 
@@ -50,7 +50,7 @@ def _reversed(node: Node) -> Node:
     return Anchor(tuple([(after, before) for before, after in node.contexts])) if isinstance(node, Anchor) else node
 
 
-def _table(automaton: Automaton, *, is_anchored: bool, stops_at_match: bool = False) -> Dfa:
+def _build_dfa(automaton: Automaton, *, is_anchored: bool, stops_at_match: bool = False) -> Dfa:
     """Builds a DFA from an NFA by the subset construction.
 
     Each row of the table has, for each byte class, the next state and whether a match ends before that byte.

@@ -15,7 +15,7 @@ from mrcore.engine.search.budget import Allowance, plan_memory
 from mrcore.engine.search.line_searcher import UNLIMITED, LineSearcher, copies_of
 from mrcore.engine.search.ordered_tasks import OrderedTasks
 from mrcore.errors import InputError, MrcoreError, UsageError, shown
-from mrcore.formats.codecs.compressed import has_packed_name
+from mrcore.formats.codecs.compressed import has_compressed_suffix
 from mrcore.kernels.base.fault import TruncatedError
 from mrcore.kernels.text.line_search import next_line
 from mrcore.storage.inputs.remote_files import find_object
@@ -87,7 +87,7 @@ class FileSearch:
             table_bytes=matcher.memory_bytes,
             has_regex=matcher.regex is not None,
         )
-        self._of_thread: dict[int, tuple[BlockReader, LineSearcher]] = {}
+        self._state_by_thread: dict[int, tuple[BlockReader, LineSearcher]] = {}
 
     def pieces(self, sources: Iterable[Source]) -> Generator[list[Piece]]:
         """Yields the results for all sources in order, as lists of those that are ready. Closing it stops the search.
@@ -117,8 +117,8 @@ class FileSearch:
 
     def search_parts(self, parts: list[Part], turn: Turn) -> Generator[Piece]:
         """Searches the parts of one task, and yields their results."""
-        searcher = self._tools()[1]
-        with self._fetching(parts):
+        searcher = self._thread_state()[1]
+        with self._prefetch_objects(parts):
             for part in parts:
                 turn.check()
                 source = part.source
@@ -139,7 +139,7 @@ class FileSearch:
         """Searches a part block by block, and yields its results. A read error is passed on in the last result."""
         source = part.source
         block_bytes = self.plan.block_bytes
-        reader, searcher = self._tools()
+        reader, searcher = self._thread_state()
         allowance = Allowance(self.plan, turn.wait, source.name)
         count_left = self._count_max
         lines = 0  # `lines` and `selected` count what has not been yielded yet
@@ -180,18 +180,18 @@ class FileSearch:
             searcher.release_memory()
         yield Piece(source, lines, selected, b"", part.is_last or error is not None, error)
 
-    def _tools(self) -> tuple[BlockReader, LineSearcher]:
+    def _thread_state(self) -> tuple[BlockReader, LineSearcher]:
         """Returns the calling thread's reader and searcher, and creates them on first use."""
         thread = threading.get_ident()
-        if thread not in self._of_thread:
+        if thread not in self._state_by_thread:
             block_bytes = self.plan.block_bytes
-            self._of_thread[thread] = (
+            self._state_by_thread[thread] = (
                 BlockReader(block_bytes),
                 LineSearcher(self._matcher, self._selection, block_bytes),
             )
-        return self._of_thread[thread]
+        return self._state_by_thread[thread]
 
-    def _fetching(self, parts: list[Part]) -> contextlib.AbstractContextManager[None]:
+    def _prefetch_objects(self, parts: list[Part]) -> contextlib.AbstractContextManager[None]:
         """Returns a context that prefetches the parts in an object store. They must then be read in order."""
         ranges = [
             [(stored, part.start - 1, stored.size if part.stop is None else part.stop + OVERRUN_BYTES)]
@@ -200,9 +200,9 @@ class FileSearch:
         ]
         if not ranges:
             return contextlib.nullcontext()
-        from mrcore.storage.stores.read_ahead import expecting
+        from mrcore.storage.stores.read_ahead import prefetching
 
-        return expecting(ranges, self.plan.read_ahead_bytes)
+        return prefetching(ranges, self.plan.read_ahead_bytes)
 
 
 class _Task:
@@ -214,7 +214,7 @@ class _Task:
         sources = [part.source for part in parts]
         # Threads would hand over the GIL at each system call, which takes longer than searching a tiny file.
         are_tiny = sum([source.size or 0 for source in sources]) < TINY_BYTES * len(sources) and not any(
-            source.state is None or has_packed_name(source.path) for source in sources
+            source.state is None or has_compressed_suffix(source.path) for source in sources
         )
         # A stream may block forever, and only the calling thread can be interrupted.
         self.is_inline = are_tiny or sources[0].size is None

@@ -69,7 +69,7 @@ class _Slot(Generic[R]):
         self._owner = owner
 
     def check(self) -> None:
-        self._owner.check_wanted()
+        self._owner.raise_if_cancelled()
 
     def wait(self) -> None:
         self._owner.wait_until(lambda: self._owner.is_first(self))
@@ -119,7 +119,7 @@ class OrderedTasks(Generic[R]):
             for thread in self._threads:
                 thread.join()
 
-    def check_wanted(self) -> None:
+    def raise_if_cancelled(self) -> None:
         """Raises ``_Cancelled`` if the consumer has stopped iterating."""
         if self._is_closed:
             raise _Cancelled
@@ -129,10 +129,13 @@ class OrderedTasks(Generic[R]):
         return self._slots[0] is slot
 
     def wait_until(self, is_met: Callable[[], object]) -> None:
-        """Blocks until ``is_met``, which is called under the lock, is true. Raises ``_Cancelled`` on cancellation."""
+        """Blocks until ``hash_if_visited``, which is called under the lock, is true.
+
+        Raises ``_Cancelled`` on cancellation.
+        """
         with self._changed:
             self._changed.wait_for(lambda: self._is_closed or is_met())
-        self.check_wanted()
+        self.raise_if_cancelled()
 
     # ---- in the calling thread ----
 
@@ -187,7 +190,7 @@ class OrderedTasks(Generic[R]):
     def _work(self) -> None:
         """The loop of a pool thread: runs queued tasks until the pool is closed."""
         # Allows cancelling a wait for an unresponsive object store.
-        stop_checks[threading.get_ident()] = self.check_wanted
+        stop_checks[threading.get_ident()] = self.raise_if_cancelled
         try:
             while True:
                 with self._changed:

@@ -88,7 +88,7 @@ def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], Non
     if None not in literals and not (query.is_unicode and (query.ignores_case or query.extent == "words")):
         neighbor_bytes = {"part": ALL, "words": NOT_WORD, "line": LINE_FEED}[query.extent]
         finders.add_literals([literal for literal in literals if literal is not None], neighbor_bytes, neighbor_bytes)
-        return Matcher(finders.makers, finders.memory_bytes)
+        return Matcher(finders.factories, finders.memory_bytes)
 
     # Sort, because RE2 only merges the common prefixes of adjacent alternatives, which a long list depends on.
     if query.is_unicode:
@@ -100,7 +100,7 @@ def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], Non
         for pattern in patterns
     ]
     if query.extent == "words":
-        trees = [Concat((tree.NO_WORD_BEFORE, pattern, tree.NO_WORD_BEHIND)) for pattern in trees]
+        trees = [Concat((tree.NO_WORD_BEFORE, pattern, tree.NO_WORD_AFTER)) for pattern in trees]
     elif query.extent == "line":
         trees = [Concat((tree.LINE_START, pattern, tree.LINE_END)) for pattern in trees]
     for_lines = [trimmed(pattern) for pattern in trees]
@@ -114,19 +114,19 @@ def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], Non
     expander = Expander(max(SEQUENCES_MAX, alternative_count), max(POSITIONS_MAX, max(map(len, patterns)) + 2))
     sequences = expander.exact(any_line if matches is None else matches)
     if sequences is not None and finders.add_exact(sequences):
-        if len(finders.makers) > 1 or not 1 < len(sequences) <= SEQUENCES_MAX:
-            return Matcher(finders.makers, finders.memory_bytes)
+        if len(finders.factories) > 1 or not 1 < len(sequences) <= SEQUENCES_MAX:
+            return Matcher(finders.factories, finders.memory_bytes)
         # This finder is slow if each sequence has its rare bytes at a different position, so add prefilters.
-        exact = finders.makers.pop()
+        exact = finders.factories.pop()
         for required in Expander(1, POSITIONS_MAX).required(any_line)[:PREFILTERS_MAX]:
             finders.add_prefilter(required)
-        return Matcher(finders.makers, finders.memory_bytes, exact)
+        return Matcher(finders.factories, finders.memory_bytes, exact)
 
     # Otherwise prefilter on the required parts, and confirm with a DFA, or with RE2 if the DFA is too large.
     prefilters = [sequences] if sequences else required_parts(any_line, SEQUENCES_MAX, POSITIONS_MAX)
     for required in prefilters[:PREFILTERS_MAX]:
         finders.add_prefilter(required)
-    matcher = Matcher(finders.makers, finders.memory_bytes)
+    matcher = Matcher(finders.factories, finders.memory_bytes)
 
     from mrcore.engine.search.dfa import dfa_finder
 
@@ -160,7 +160,7 @@ def _character_matcher(
         finders.add_prefilter(required)
     pattern_label = show_pattern(patterns[0]) + (" and others" if len(patterns) > 1 else "")
     return Matcher(
-        finders.makers, finders.memory_bytes, regex=LineRegex(for_lines, matches, pattern_label, is_unicode=True)
+        finders.factories, finders.memory_bytes, regex=LineRegex(for_lines, matches, pattern_label, is_unicode=True)
     )
 
 
@@ -191,7 +191,7 @@ class _Finders:
         self._ignores_case = ignores_case
         self._memory_bytes_max = memory_bytes_max
         self._spelling = Spelling(ignores_case=ignores_case)
-        self.makers: list[Callable[[], Finder]] = []
+        self.factories: list[Callable[[], Finder]] = []
         self.memory_bytes = 0
 
     def add_literals(self, literals: list[bytes], before: int, after: int) -> None:
@@ -199,7 +199,7 @@ class _Finders:
         are_few = 0 < len(literals) <= SEQUENCES_MAX and max(map(len, literals)) + 2 <= POSITIONS_MAX
         is_single = len(literals) == 1 and literals != [b""] and before == after == ALL and not self._ignores_case
         if is_single:
-            self.makers.append(functools.partial(LiteralFinder, literals[0]))
+            self.factories.append(functools.partial(LiteralFinder, literals[0]))
         if are_few:
             self._add_sequences([(before, *self._spelling.sets_of(literal), after) for literal in literals])
         if len(literals) >= _TRIE_FROM or not (are_few or is_single):
@@ -227,7 +227,7 @@ class _Finders:
             self.add_literals(literals, ALL, ALL)
 
     def _add_sequences(self, sequences: list[ByteSets]) -> None:
-        self.makers.append(functools.partial(SequenceFinder, sorted(sequences)))
+        self.factories.append(functools.partial(SequenceFinder, sorted(sequences)))
 
     def _add_trie(self, literals: bytes, before: int, after: int) -> None:
         """Adds a trie of LF-terminated literals, which threads share. Raises BudgetError if it is too large."""
@@ -238,4 +238,4 @@ class _Finders:
             problem = f"not enough memory: the tables for the patterns take {show_size(self.memory_bytes)}"
             raise BudgetError(f"{problem}: raise --memory to twice that, or search for fewer patterns at a time")
         trie = TrieFinder(literals, before, after, self._ignores_case)
-        self.makers.append(lambda: trie)
+        self.factories.append(lambda: trie)

@@ -92,7 +92,7 @@ class _Parser:
         self._ignores_case = ignores_case
         self._warn = warn
         self._escape = b"" if is_extended else b"\\"  # the prefix that makes ( ) | { } + ? operators
-        self._at = 0
+        self._position = 0
 
     def alternatives(self, depth: int) -> tuple[Node, int]:
         """Parses alternatives up to the end of a group at nesting ``depth``, or of the pattern if that is 0.
@@ -110,12 +110,12 @@ class _Parser:
 
     def _branch(self, depth: int) -> tuple[Node, int]:
         """Parses one alternative, a concatenation of items. Returns its node and its nesting height."""
-        start = self._at
+        start = self._position
         items: list[Node] = []
         height = 0
         last_height = 0
         has_operand = False  # whether a quantifier would have something to repeat; anchors do not count
-        while self._at < len(self._pattern) and not self._is_branch_end(depth):
+        while self._position < len(self._pattern) and not self._is_branch_end(depth):
             counts = self._repetition(has_operand) if has_operand or self._is_extended else None
             if counts is not None:
                 if not has_operand:
@@ -134,7 +134,7 @@ class _Parser:
                 last_height += 1
                 has_operand = True
             else:
-                items.append(self._single(is_first=self._at == start))
+                items.append(self._single(is_first=self._position == start))
                 last_height = 0
                 has_operand |= isinstance(items[-1], int)
             height = max(height, last_height)
@@ -146,8 +146,8 @@ class _Parser:
 
         In extended syntax, an unmatched ``)`` is a literal.
         """
-        if not self._pattern.startswith(self._escape + b")", self._at):
-            return self._pattern.startswith(self._escape + b"|", self._at)
+        if not self._pattern.startswith(self._escape + b")", self._position):
+            return self._pattern.startswith(self._escape + b"|", self._position)
         if not depth and not self._is_extended:
             raise self._unmatched(")")
         return depth > 0
@@ -160,9 +160,9 @@ class _Parser:
             return 1, None
         if self._take(self._escape + b"?"):
             return 0, 1
-        if not self._pattern.startswith(self._escape + b"{", self._at):
+        if not self._pattern.startswith(self._escape + b"{", self._position):
             return None
-        start = self._at + len(self._escape) + 1
+        start = self._position + len(self._escape) + 1
         end = self._pattern.find(self._escape + b"}", start)
         counts = self._pattern[start:end].split(b",")
         is_numeric = end >= 0 and all(count.isdigit() or not count for count in counts)
@@ -172,7 +172,7 @@ class _Parser:
             if max(count_min, count_max or 0) > COUNT_MAX:
                 raise self._invalid(f"a repetition count exceeds {COUNT_MAX}", "use a smaller count")
             if count_max is None or count_min <= count_max:
-                self._at = end + len(self._escape) + 1
+                self._position = end + len(self._escape) + 1
                 return count_min, count_max
         if self._is_extended and not (is_numeric and has_operand):
             return None  # the brace is an ordinary character
@@ -184,7 +184,7 @@ class _Parser:
         character = self._next()
         if character == b"^" and (self._is_extended or is_first):
             return tree.LINE_START
-        is_last = self._at == len(self._pattern) or self._pattern.startswith((b"\\)", b"\\|"), self._at)
+        is_last = self._position == len(self._pattern) or self._pattern.startswith((b"\\)", b"\\|"), self._position)
         if character == b"$" and (self._is_extended or is_last):
             return tree.LINE_END
         if character == b".":
@@ -215,17 +215,19 @@ class _Parser:
     def _bracket(self) -> int:
         """Parses a bracket expression whose ``[`` has been consumed, and returns its set."""
         is_negated = self._take(b"^")
-        start = self._at
+        start = self._position
         members = 0
         is_plain = True  # whether it only lists single characters
         # A ] in the first position is a literal.
-        while self._at == start or not self._take(b"]"):
-            element_start = self._at
+        while self._position == start or not self._take(b"]"):
+            element_start = self._position
             element, first = self._element()
-            if self._pattern.startswith(b"-", self._at) and not self._pattern.startswith(b"-]", self._at):
-                self._at += 1
+            if self._pattern.startswith(b"-", self._position) and not self._pattern.startswith(b"-]", self._position):
+                self._position += 1
                 last = self._element()[1]
-                is_chained = self._pattern.startswith(b"-", self._at) and not self._pattern.startswith(b"-]", self._at)
+                is_chained = self._pattern.startswith(b"-", self._position) and not self._pattern.startswith(
+                    b"-]", self._position
+                )
                 if first is None or last is None or first > last or is_chained:
                     raise self._invalid(
                         "invalid range",
@@ -233,8 +235,8 @@ class _Parser:
                     )
                 element = byte_range(first, last) & self._all()
             members |= element
-            is_plain &= self._at == element_start + 1
-        contents = self._pattern[start : self._at - 1]
+            is_plain &= self._position == element_start + 1
+        contents = self._pattern[start : self._position - 1]
         # Reject [:alpha:], which is a mistake for [[:alpha:]].
         if is_plain and contents.startswith(b":") and contents.endswith(b":") and contents.strip(b":"):
             raise self._invalid("a character class must be inside a bracket expression", f"write [[{shown(contents)}]]")
@@ -246,18 +248,18 @@ class _Parser:
         Returns:
             Its set, and its character code if it can be an endpoint of a range (otherwise None).
         """
-        if not self._pattern.startswith((b"[:", b"[.", b"[="), self._at):
+        if not self._pattern.startswith((b"[:", b"[.", b"[="), self._position):
             if not (character := self._next()):
                 raise self._invalid("unmatched [", r"close it with ], or write \[ for the character")
             return 1 << _code_of(character), _code_of(character)
-        delimiter = self._pattern[self._at + 1 : self._at + 2]
-        end = self._pattern.find(delimiter + b"]", self._at + 2)
+        delimiter = self._pattern[self._position + 1 : self._position + 2]
+        end = self._pattern.find(delimiter + b"]", self._position + 2)
         if end < 0:
             raise self._invalid(
                 f"unmatched [{delimiter.decode()}", f"close it with {delimiter.decode()}], or list [ last"
             )
-        name = self._pattern[self._at + 2 : end]
-        self._at = end + 2
+        name = self._pattern[self._position + 2 : end]
+        self._position = end + 2
         if delimiter == b":":
             if name not in _CLASSES:
                 raise self._invalid(f"unknown class [:{shown(name)}:]", f"use one of {b', '.join(_CLASSES).decode()}")
@@ -278,14 +280,14 @@ class _Parser:
 
     def _next(self) -> bytes:
         """Consumes and returns the next byte, or returns empty bytes at the end."""
-        character = self._pattern[self._at : self._at + 1]
-        self._at += len(character)
+        character = self._pattern[self._position : self._position + 1]
+        self._position += len(character)
         return character
 
     def _take(self, text: bytes) -> bool:
         """Consumes ``text`` if it comes next, and returns whether it did."""
-        if is_next := self._pattern.startswith(text, self._at):
-            self._at += len(text)
+        if is_next := self._pattern.startswith(text, self._position):
+            self._position += len(text)
         return is_next
 
     def _check_depth(self, depth: int) -> None:
@@ -326,8 +328,8 @@ class _CharacterParser(_Parser):
         return self._characters.in_any_case(members) if self._ignores_case else members
 
     def _next(self) -> bytes:
-        character = self._pattern[self._at : self._at + 4].decode(errors="ignore")[:1].encode()
-        self._at += len(character)
+        character = self._pattern[self._position : self._position + 4].decode(errors="ignore")[:1].encode()
+        self._position += len(character)
         return character
 
 

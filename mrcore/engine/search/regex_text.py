@@ -34,7 +34,7 @@ class Dialect(NamedTuple):
 _SHARED = {tree.LINE_START: r"\A", tree.LINE_END: r"\z", tree.BOUNDARY: r"\b", tree.NO_BOUNDARY: r"\B"}
 
 # Here the anchors of -w consume a byte. That is harmless at the ends of a pattern that only selects lines.
-PLAIN = Dialect(_SHARED | {tree.NO_WORD_BEFORE: r"(?:\A|\W)", tree.NO_WORD_BEHIND: r"(?:\W|\z)"})
+PLAIN = Dialect(_SHARED | {tree.NO_WORD_BEFORE: r"(?:\A|\W)", tree.NO_WORD_AFTER: r"(?:\W|\z)"})
 SEVERAL_LINES = Dialect(PLAIN.anchors | {tree.LINE_START: "(?m:^)", tree.LINE_END: "(?m:$)"})
 WRAPPED = Dialect(
     _SHARED
@@ -42,7 +42,7 @@ WRAPPED = Dialect(
         tree.WORD_START: r"(?m:^)\b",
         tree.WORD_END: r"\b(?m:$)",
         tree.NO_WORD_BEFORE: "(?m:^)",
-        tree.NO_WORD_BEHIND: "(?m:$)",
+        tree.NO_WORD_AFTER: "(?m:$)",
     },
     is_wrapped=True,
 )
@@ -51,14 +51,14 @@ CHARACTERS = WRAPPED._replace(is_unicode=True)
 
 def text_of(node: Node, dialect: Dialect) -> str:
     """Returns the RE2 pattern for a syntax tree, using only ASCII characters."""
-    text = _written(node, dialect)
+    text = _node_text(node, dialect)
     if dialect.is_wrapped and not tree.shortest(node):  # an empty match must not lie between a byte and its LFs
         character = r"[[:alnum:]]|[_\n](?s:.)[_\n]" if dialect.is_unicode else r"\w|\n.\n"
         return rf"\A(?:{character})*{text}"
     return text
 
 
-def _written(node: Node, dialect: Dialect) -> str:
+def _node_text(node: Node, dialect: Dialect) -> str:
     """Returns the RE2 syntax for a node."""
     if isinstance(node, int):
         if dialect.is_unicode:
@@ -69,12 +69,12 @@ def _written(node: Node, dialect: Dialect) -> str:
     if isinstance(node, Anchor):
         return dialect.anchors[node]
     if isinstance(node, Concat):
-        return "".join([_written(item, dialect) for item in node.items])
+        return "".join([_node_text(item, dialect) for item in node.items])
     if isinstance(node, Choice):
-        branches = [_written(branch, dialect) for branch in node.branches] or [_NOTHING]
+        branches = [_node_text(branch, dialect) for branch in node.branches] or [_NOTHING]
         return f"(?:{'|'.join(branches)})"
     count_max = "" if node.most is None else node.most
-    return f"(?:{_written(node.body, dialect)}){{{node.least},{count_max}}}"
+    return f"(?:{_node_text(node.body, dialect)}){{{node.least},{count_max}}}"
 
 
 @functools.cache

@@ -109,7 +109,7 @@ class Report:
             unwritten: list[bytes] = []  # small texts are joined, to save system calls
             unwritten_bytes = 0
             for piece in batch:
-                for item in () if piece.source.is_done else self._of_piece(piece):
+                for item in () if piece.source.is_done else self._piece_output(piece):
                     if isinstance(item, bytes):
                         unwritten.append(item)
                         unwritten_bytes += len(item)
@@ -127,7 +127,7 @@ class Report:
             if unwritten:
                 yield b"".join(unwritten)
 
-    def _of_piece(self, piece: Piece) -> Iterator[bytes | FileResult]:
+    def _piece_output(self, piece: Piece) -> Iterator[bytes | FileResult]:
         """Yields the output for one search result, and finishes its source if no more lines are needed."""
         source = piece.source
         count_max = self._selection.count_max
@@ -136,7 +136,7 @@ class Report:
         if piece.records and self._selection.is_bare:
             yield piece.records
         elif piece.records:
-            for text in self._printed(piece.records):
+            for text in self._format_records(piece.records):
                 if self._prints_records:  # else the printer only finds the last selected line
                     yield text
         self._lines += piece.lines
@@ -158,7 +158,7 @@ class Report:
         self._recent_bytes = 0
         self._printer.begin_file(source.name if self._shows_name(source) else None, self._selection.count_max)
 
-    def _printed(self, records: bytes) -> Iterator[bytes]:
+    def _format_records(self, records: bytes) -> Iterator[bytes]:
         """Yields the formatted lines of ``records``, preceded by any ``-B`` context from earlier records."""
         printer = self._printer
         if self._selection.before:

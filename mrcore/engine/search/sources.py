@@ -16,7 +16,7 @@ from mrcore.errors import InputError, MrcoreError, shown
 from mrcore.storage.filesystem.files import read_error
 from mrcore.storage.inputs import standard_input
 from mrcore.storage.inputs.mapped import GROWS, STDIN, FileState
-from mrcore.storage.inputs.remote_files import host_and_place
+from mrcore.storage.inputs.remote_files import split_host_path
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -92,22 +92,22 @@ def find_sources(operands: Sequence[bytes], listing: Listing) -> Iterator[Source
             if operand == STDIN:
                 yield _standard_input(listing, is_first=operands.index(STDIN) == index)
             else:
-                yield from _of_operand(operand, listing)
+                yield from _expand_operand(operand, listing)
         except MrcoreError as error:
             yield Source(operand, error=error)
         except OSError as error:
             yield Source(operand, error=read_error(b"standard input" if operand == STDIN else operand, error))
 
 
-def _of_operand(operand: bytes, listing: Listing) -> Iterator[Source]:
+def _expand_operand(operand: bytes, listing: Listing) -> Iterator[Source]:
     """Yields the sources for one operand: a file, a directory, a glob, a URL or ``HOST:PATH``."""
     is_pattern = any(wildcard in operand for wildcard in b"*?[") and not os.path.lexists(operand)
-    if is_pattern or is_url(operand) or host_and_place(operand) or b"\0" in operand:
-        yield from _as_for_jobs(operand, listing)
+    if is_pattern or is_url(operand) or split_host_path(operand) or b"\0" in operand:
+        yield from _discover_inputs(operand, listing)
     elif stat.S_ISDIR((status := os.stat(operand)).st_mode):
-        if listing.wants_folder(_endings(operand)):
+        if listing.wants_folder(_path_suffixes(operand)):
             yield from _in_folder(operand, listing)
-    elif listing.wants_file(_endings(operand)):
+    elif listing.wants_file(_path_suffixes(operand)):
         yield _with_status(Source(operand), status, listing)
 
 
@@ -118,9 +118,9 @@ def _standard_input(listing: Listing, *, is_first: bool) -> Source:
     source.name = listing.label
     source.is_standard_input = True
     # A regular file at offset 0 is split like a named file, through a path that gives each part its own descriptor.
-    can_reopen = is_first and source.size is not None and os.access(standard_input.name_for_all(), os.R_OK)
+    can_reopen = is_first and source.size is not None and os.access(standard_input.proc_path(), os.R_OK)
     if can_reopen and not os.lseek(standard_input.descriptor(), 0, os.SEEK_CUR):
-        source.path = standard_input.name_for_all()
+        source.path = standard_input.proc_path()
     else:
         source.size = None
     return source
@@ -139,7 +139,7 @@ def _with_status(source: Source, status: os.stat_result, listing: Listing) -> So
     return source
 
 
-def _as_for_jobs(operand: bytes, listing: Listing) -> Iterator[Source]:
+def _discover_inputs(operand: bytes, listing: Listing) -> Iterator[Source]:
     """Yields the sources for a URL, a glob or ``HOST:PATH``, using the input discovery of jobs."""
     from mrcore.formats.discovery.inputs import find_inputs
     from mrcore.formats.discovery.paths import copied_paths
@@ -151,11 +151,11 @@ def _as_for_jobs(operand: bytes, listing: Listing) -> Iterator[Source]:
         *folders, name = entry.path.split(b"/")
         if listing.wants_file([name]) and listing.wants_folder(folders[operand_depth:]):
             source = Source(entry.path, is_listed=entry.path != operand_path)
-            if entry.copy or host_and_place(entry.path):
+            if entry.copy or split_host_path(entry.path):
                 source.size = entry.size
                 yield source
             else:
-                yield _listed(source, listing)
+                yield _stat_source(source, listing)
 
 
 def _in_folder(folder: bytes, listing: Listing) -> Iterator[Source]:
@@ -165,10 +165,10 @@ def _in_folder(folder: bytes, listing: Listing) -> Iterator[Source]:
     errors: dict[bytes, MrcoreError] = {}
     for path in sorted(without_replaced(lambda: _walk(folder, listing, errors))):
         source = Source(path, is_listed=True, error=errors.get(path))
-        yield source if source.error else _listed(source, listing)
+        yield source if source.error else _stat_source(source, listing)
 
 
-def _listed(source: Source, listing: Listing) -> Source:
+def _stat_source(source: Source, listing: Listing) -> Source:
     """Calls ``stat`` on a listed file, and returns the source with its size and state, or its error, set."""
     try:
         return _with_status(source, os.stat(source.path), listing)
@@ -219,7 +219,7 @@ def _walk(top: bytes, listing: Listing, errors: dict[bytes, MrcoreError]) -> Ite
                 yield prefix + child.name
 
 
-def _endings(operand: bytes) -> list[bytes]:
+def _path_suffixes(operand: bytes) -> list[bytes]:
     """Returns a path, and each of its suffixes that begins after a slash."""
     parts = operand.rstrip(b"/").split(b"/")
     return [b"/".join(parts[start:]) for start in range(len(parts))]

@@ -65,7 +65,7 @@ WORD_END = Anchor(((WORD, NOT_WORD),))
 BOUNDARY = Anchor(((NOT_WORD, WORD), (WORD, NOT_WORD)))
 NO_BOUNDARY = Anchor(((WORD, WORD), (NOT_WORD, NOT_WORD)))
 NO_WORD_BEFORE = Anchor(((NOT_WORD, ALL),))  # only -w uses this anchor and the next, at the ends of the whole pattern
-NO_WORD_BEHIND = Anchor(((ALL, NOT_WORD),))
+NO_WORD_AFTER = Anchor(((ALL, NOT_WORD),))
 
 
 def ranges_of(members: int) -> list[tuple[int, int]]:

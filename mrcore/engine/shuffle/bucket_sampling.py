@@ -22,7 +22,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.engine.shuffle.sampling import Place
+    from mrcore.engine.shuffle.sampling import SamplePosition
     from mrcore.engine.spec import KeyExtraction
     from mrcore.formats.discovery.inputs import Input
     from mrcore.formats.text.line_order import LineOrder
@@ -62,7 +62,7 @@ Sampled = tuple[bytes, int, int]  # key, document, offset
 
 def buckets_of_words(inputs: Sequence[Input], keys: KeyExtraction, layout: Layout) -> Buckets:
     """Returns range buckets that each hold about the same number of distinct keys."""
-    input_bytes, range_count, place_count = _sizes(inputs, layout)
+    input_bytes, range_count, place_count = _plan_sample(inputs, layout)
     # A smaller sample cannot change the part files here.
     if (layout.by_hash or layout.parts == 1) and any(source.copy for source in inputs):
         place_count = min(place_count, PLACES_OF_OBJECTS)
@@ -80,7 +80,7 @@ def buckets_of_lines(inputs: Sequence[Input], order: LineOrder, layout: Layout, 
     """
     from mrcore.kernels.shuffle.line_key import LineKeys
 
-    input_bytes, range_count, place_count = _sizes(inputs, layout, LINE_FACTOR)
+    input_bytes, range_count, place_count = _plan_sample(inputs, layout, LINE_FACTOR)
     key_of = LineKeys(order).full_key
     lines_per_place = -(-OVERSAMPLING * range_count // max(1, place_count))
     weighted: list[tuple[Sampled, float]] = []
@@ -103,7 +103,7 @@ def buckets_of_hashes(text_bytes: int, task_count: int) -> Buckets:
     return Buckets(1, (), (), cuts, max(RUN_BYTES, text_bytes // RUNS_AIM), ranges)
 
 
-def _sizes(inputs: Sequence[Input], layout: Layout, factor: int = 1) -> tuple[int, int, int]:
+def _plan_sample(inputs: Sequence[Input], layout: Layout, factor: int = 1) -> tuple[int, int, int]:
     """Returns the input size in bytes, the number of key ranges, and the number of offsets to sample (possibly 0).
 
     Args:
@@ -118,7 +118,7 @@ def _sizes(inputs: Sequence[Input], layout: Layout, factor: int = 1) -> tuple[in
     return input_bytes, range_count, place_count if range_count > 1 and input_bytes else 0
 
 
-def _lines_at(place: Place, order: LineOrder, lines_max: int, window_max: int) -> list[tuple[int, bytes]]:
+def _lines_at(place: SamplePosition, order: LineOrder, lines_max: int, window_max: int) -> list[tuple[int, bytes]]:
     """Returns the offset and text of up to ``lines_max`` lines that start after a sampled position.
 
     Only the first line may be truncated. The read window stops growing at ``window_max`` bytes.

@@ -92,12 +92,12 @@ class BucketSorting:
                     self.records_out = sorter.records_out
                 elif sorter.load():
                     self._write_runs(sorter, spill)
-                self._count(sorter, group)
+                self._finish_group(sorter, group)
                 del sorter
         self._buffers.trim()
         if spill is not None:
             self._exit.callback(self._remove_spill, spill.size)
-            yield from self._merged(spill)
+            yield from self._merge_spill(spill)
 
     def close(self) -> None:
         """Removes the temporary files."""
@@ -127,7 +127,7 @@ class BucketSorting:
         names = [run.name for run in runs]
         return BucketSorter(blocks, max(0, memory), block_max, lines=self._lines, unique=self._is_unique, names=names)
 
-    def _count(self, sorter: BucketSorter, runs: list[RunSegment]) -> None:
+    def _finish_group(self, sorter: BucketSorter, runs: list[RunSegment]) -> None:
         """Closes the files of a group of runs, and records the sorter's record count and peak memory."""
         source = self._source
         source.close_files()
@@ -155,7 +155,7 @@ class BucketSorting:
                 is_loaded = sorter.load()
             spill.end(0, sorter.records_out - records_before)
 
-    def _merged(self, spill: RunWriter) -> Iterable[bytes | memoryview]:
+    def _merge_spill(self, spill: RunWriter) -> Iterable[bytes | memoryview]:
         """Merges the spilled runs and yields the output chunks. Then updates the statistics."""
         source = self._source
         lines = self._lines

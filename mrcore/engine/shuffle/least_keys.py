@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 COUNT_MAX = 1 << 16  # the largest supported k; above it, every row passes
-LEAST_HELD = 16  # the minimum number of keys that are buffered before they are sorted
+BUFFERED_KEYS_MIN = 16  # the minimum number of keys that are buffered before they are sorted
 BYTES_MAX = 8 << 20  # the limit on the total size of the buffered keys
 
 
@@ -26,20 +26,20 @@ class LeastKeys:
         self.bound: bytes | None = None
         self._keys: list[bytes] = []
         self._size = 0
-        self._holds = 0 < count <= COUNT_MAX
+        self._is_buffering = 0 < count <= COUNT_MAX
 
     def take(self, key: bytes) -> bool:
         """Records the next row's key, and returns whether the row may be among the first ``count``."""
         if self.bound is not None and key >= self.bound:
             return False
-        if self._holds:
+        if self._is_buffering:
             self._keys.append(key)
             self._size += len(key)
-            if len(self._keys) >= max(2 * self.count, LEAST_HELD) or self._size > BYTES_MAX:
-                self._look_through()
+            if len(self._keys) >= max(2 * self.count, BUFFERED_KEYS_MIN) or self._size > BYTES_MAX:
+                self._tighten_bound()
         return True
 
-    def _look_through(self) -> None:
+    def _tighten_bound(self) -> None:
         """Keeps only the ``count`` smallest buffered keys, and makes the largest of them the threshold."""
         self._keys.sort()
         del self._keys[self.count :]
@@ -47,5 +47,5 @@ class LeastKeys:
             self.bound = self._keys[-1]
         self._size = sum(map(len, self._keys))
         if 2 * self._size > BYTES_MAX:  # the keys are too long to keep buffering; the current threshold remains valid
-            self._holds = False
+            self._is_buffering = False
             self._keys.clear()

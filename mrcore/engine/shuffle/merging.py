@@ -266,21 +266,21 @@ class Merging:
     def _merge_to_fit(self) -> None:
         """Runs intermediate passes until a single merge can read all remaining runs."""
         passes = 1
-        while self._over(self.runs):
+        while self._excess_runs(self.runs):
             self.close_files()
-            self._pass()
+            self._run_intermediate_pass()
             passes += 1
         self.passes = max(self.passes, passes)
 
-    def _over(self, runs: list[RunSegment]) -> int:
+    def _excess_runs(self, runs: list[RunSegment]) -> int:
         """Returns the number of runs in excess of the fan-in of one merge."""
         return len(runs) - fan_in(runs, self.limits, self.kind)
 
-    def _pass(self) -> None:
+    def _run_intermediate_pass(self) -> None:
         """Merges groups of adjacent runs from the front, and stops as soon as one merge can read all that remain."""
         runs = self.runs
         merged = list[RunSegment]()
-        while runs and (excess := self._over(merged + runs)):
+        while runs and (excess := self._excess_runs(merged + runs)):
             group_max = fan_in(runs, self.limits, self.kind)
             if group_max < min(2, len(runs)):  # merging other runs first would not make a record smaller
                 raise self._too_large(runs[:2])

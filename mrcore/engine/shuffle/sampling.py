@@ -20,7 +20,7 @@ from mrcore.engine.text.keys import KeyFeed, table_keys
 from mrcore.errors import InputError, StoreUnavailableError
 from mrcore.formats.codecs.compressed import HEAD_BYTES, large_window, packing_of
 from mrcore.formats.codecs.decompression import open_text
-from mrcore.formats.discovery.inputs import LOOK_BYTES
+from mrcore.formats.discovery.inputs import SNIFF_FILE_BYTES_MIN
 from mrcore.kernels.text.tokenize import spans
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import open_input
@@ -97,7 +97,7 @@ class KeyCollector:
 # ---- sample positions ----
 
 
-class Place(NamedTuple):
+class SamplePosition(NamedTuple):
     """A sampled position in the text of an input."""
 
     document: int  # index of the input
@@ -138,13 +138,13 @@ def sampled_ranges(inputs: Sequence[Input], count: int, size: int, behind: int =
         behind: the bytes read before each offset.
     """
     for _, source, offsets in sampled_offsets(inputs, count):
-        if source.packing or source.bytes < LOOK_BYTES:
-            yield source.path, 0, max(LOOK_BYTES, len(offsets) * size)
+        if source.packing or source.bytes < SNIFF_FILE_BYTES_MIN:
+            yield source.path, 0, max(SNIFF_FILE_BYTES_MIN, len(offsets) * size)
         else:
             yield from [(source.path, offset - behind, offset + size) for offset in offsets]
 
 
-def open_places(inputs: Sequence[Input], count: int, size: int, encoding: str = "") -> Iterator[Place]:
+def open_places(inputs: Sequence[Input], count: int, size: int, encoding: str = "") -> Iterator[SamplePosition]:
     """Yields up to ``count`` evenly spaced sample positions. Each is readable until the next is yielded.
 
     A compressed file can only be read from its start, so its positions are moved there, ``size`` bytes apart.
@@ -156,7 +156,7 @@ def open_places(inputs: Sequence[Input], count: int, size: int, encoding: str = 
             with open_input(source.path) as fd, reading(source.path):
                 head = _decompressed_head(source, fd, (len(offsets) + 1) * size, encoding)
                 for offset in offsets if head is None else range(0, len(head), size)[: len(offsets)]:
-                    yield Place(document, offset, source.bytes, fd if head is None else head)
+                    yield SamplePosition(document, offset, source.bytes, fd if head is None else head)
 
 
 def _decompressed_head(source: Input, fd: int, size: int, encoding: str) -> bytes | None:
@@ -166,7 +166,7 @@ def _decompressed_head(source: Input, fd: int, size: int, encoding: str) -> byte
     """
     try:
         # The planner does not inspect small files.
-        if not source.packing and not source.raw and source.bytes < LOOK_BYTES:
+        if not source.packing and not source.raw and source.bytes < SNIFF_FILE_BYTES_MIN:
             source = source._replace(packing=packing_of(source.path, read_at(fd, HEAD_BYTES, 0)))
         if not source.packing:
             return None

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 TABLE_BYTES = 32 << 20  # a larger table loses more by cache misses than it gains by combining
 BUFFER_BYTES = 144 << 20  # holds a default split of distinct tokens; a larger buffer would only touch more fresh memory
 # The target distinct keys per range if a task chooses its own splitters, and its first table holds all keys.
-KEYS_A_RANGE = 50_000
+KEYS_PER_RANGE = 50_000
 # The number of keys sampled from the table to choose those splitters.
 SAMPLE_KEYS = 8192
 RECORD_BYTES = 12  # approximate size of a token in the buffer
@@ -124,9 +124,9 @@ class Combiner:
         self._table = self._new_table(self._table_bytes)
         self.splitters = () if scheme.sample_splitters_online else scheme.splitters
         self._buffer = self._make_buffer()
-        self._chosen = not scheme.sample_splitters_online
+        self._has_final_splitters = not scheme.sample_splitters_online
         # The threshold of the current trial, or None if the table is used until it is full.
-        self._look_ratio: float | None = FIRST_RATIO
+        self._trial_ratio: float | None = FIRST_RATIO
         self._bypass = 0  # the remaining bytes of text that bypass the table
         self._bypass_next = BYPASS_BYTES
         self._run: Runs | None = None
@@ -152,10 +152,10 @@ class Combiner:
         Args:
             last: whether the table holds all of the task's keys, in which case fewer partitions may suffice.
         """
-        self._chosen = True
+        self._has_final_splitters = True
         parts = self.scheme.partitions
         if last:
-            parts = min(parts, self._table.distinct // KEYS_A_RANGE + 1)
+            parts = min(parts, self._table.distinct // KEYS_PER_RANGE + 1)
         keys = sorted(self._table.sample(SAMPLE_KEYS)) if parts > 1 else []
         quantiles = {keys[len(keys) * part // parts] for part in range(1, parts)} if keys else set[bytes]()
         self.splitters = tuple(sorted(quantiles))
@@ -167,7 +167,7 @@ class Combiner:
     @property
     def window(self) -> int:
         """Bytes of text to feed at a time."""
-        return WINDOW if self._look_ratio is None else FIRST_WINDOW
+        return WINDOW if self._trial_ratio is None else FIRST_WINDOW
 
     @property
     def memory_bytes(self) -> int:
@@ -202,7 +202,7 @@ class Combiner:
         while not self._bypass:
             offset = self._table.feed(data, offset, stop, final)
             if not self._table.full:
-                self._look()
+                self._evaluate_trial()
                 return offset
             # The table is full. Flush it, or if it is empty, handle the one token that is too large for it.
             if self._table.long_full:
@@ -213,18 +213,18 @@ class Combiner:
                 offset = token_end
             else:
                 return offset
-        return self._feed_past_table(data, offset, stop, final)
+        return self._feed_bypassing_table(data, offset, stop, final)
 
     def finish(self) -> None:
         """Writes all remaining counts as runs, and leaves the combiner empty."""
         self._empty_table(last=True)
         self._write_runs()
 
-    def _look(self) -> None:
+    def _evaluate_trial(self) -> None:
         """Ends the table's trial once it has enough tokens, and starts a bypass if too many of them are distinct."""
-        if self._look_ratio is not None and self._table.tokens >= FIRST_TOKENS:
-            ratio = self._look_ratio
-            self._look_ratio = None
+        if self._trial_ratio is not None and self._table.tokens >= FIRST_TOKENS:
+            ratio = self._trial_ratio
+            self._trial_ratio = None
             if self._table.distinct > ratio * self._table.tokens:
                 self._flush_table()
 
@@ -232,7 +232,7 @@ class Combiner:
         """Flushes the table to the buffer, and starts a bypass if the table combined too few tokens."""
         if self._table.distinct > BYPASS_RATIO * self._table.tokens:
             self._bypass = self._bypass_next
-            self._look_ratio = AGAIN_RATIO
+            self._trial_ratio = AGAIN_RATIO
             self._bypass_next = min(2 * self._bypass_next, BYPASS_BYTES_MAX)
         else:
             self._bypass_next = BYPASS_BYTES
@@ -258,7 +258,7 @@ class Combiner:
             last: whether the task has no more text.
         """
         self.tokens += self._table.tokens
-        if not self._chosen:
+        if not self._has_final_splitters:
             self._choose_splitters(last)
         # An empty sort buffer chooses its key ranges from the table's keys. With keeps_ranges, it keeps the old ranges
         # if the expected record count is within a factor of 2.
@@ -274,7 +274,7 @@ class Combiner:
         self.memory_peak = max(self.memory_peak, self.memory_bytes)
         self._table.clear()
 
-    def _feed_past_table(self, data: Buffer, start: int, stop: int, final: bool) -> int:
+    def _feed_bypassing_table(self, data: Buffer, start: int, stop: int, final: bool) -> int:
         """Feeds tokens directly to the buffer, without combining. Returns the offset from which to feed next."""
         offset = start
         tokens_before = self._buffer.tokens
@@ -287,7 +287,7 @@ class Combiner:
                 end = min(self._table.align(data, offset + 1), stop)  # for a line, the end is after its separator
                 if end == stop and not final:
                     break
-                self._count_apart(data, offset, end)
+                self._count_long_token(data, offset, end)
                 offset = end
             else:
                 break
@@ -295,7 +295,7 @@ class Combiner:
         self._bypass = max(0, self._bypass - (offset - start))
         return offset
 
-    def _count_apart(self, data: Buffer, start: int, stop: int) -> None:
+    def _count_long_token(self, data: Buffer, start: int, stop: int) -> None:
         """Counts one token in the table, because it is too long for the buffer's short records."""
         self._table.feed(data, start, stop, True)
         if self._table.full and self._table.distinct:
@@ -309,7 +309,7 @@ class Combiner:
 
         Returns the offset after the token, or ``start`` if the token may continue after ``stop``.
         """
-        self._chosen = True  # the run needs a partition now, so the splitters stay as they are
+        self._has_final_splitters = True  # the run needs a partition now, so the splitters stay as they are
         limit = self.scheme.memory // GIANT_SHARE
         end = min(self._table.align(data, start + 1), stop) if start + 1 < stop else stop
         if end - start > limit:

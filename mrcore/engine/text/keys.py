@@ -129,7 +129,7 @@ class KeyFeed:
         self.can_cut = not keys.cross_lines
         self._out = [bytearray(LINES_BYTES) for _ in self._stages]
         # The bytes at the front of each buffer that the next stage has not consumed yet.
-        self._held = [0] * len(self._stages)
+        self._unconsumed_bytes = [0] * len(self._stages)
         self._lenient = None
         if keys.decoding:
             from mrcore.engine.text.lenient_text import LenientFeed
@@ -174,7 +174,7 @@ class KeyFeed:
         out = self._out[stage]
         offset = start
         while True:
-            pending_bytes = self._held[stage]
+            pending_bytes = self._unconsumed_bytes[stage]
             next_offset, written = expander.expand(data, offset, stop, final, memoryview(out)[pending_bytes:])  # type: ignore[arg-type]
             if written:
                 try:
@@ -190,7 +190,7 @@ class KeyFeed:
             # Not even one key fits into the output buffer.
             out = self._enlarge(stage, pending_bytes + expander.want, offset)
         if final and stage + 1 < len(self._stages):
-            self._pass_on(stage, self._held[stage], final=True)
+            self._pass_on(stage, self._unconsumed_bytes[stage], final=True)
         return offset
 
     def _pass_on(self, stage: int, filled: int, *, final: bool) -> None:
@@ -200,9 +200,9 @@ class KeyFeed:
             self.sink.feed(out, 0, filled, True)  # whole lines
             return
         consumed = self._run(stage + 1, out, 0, filled, final)
-        self._held[stage] = filled - consumed
+        self._unconsumed_bytes[stage] = filled - consumed
         out[: filled - consumed] = out[consumed:filled]
-        if 2 * self._held[stage] > len(out) and not final:
+        if 2 * self._unconsumed_bytes[stage] > len(out) and not final:
             self._enlarge(stage, 2 * len(out), 0)
 
     def _enlarge(self, stage: int, size: int, offset: int) -> bytearray:

@@ -133,7 +133,8 @@ class Expressions:
                 return self._short_circuit(map(self.register, operands), stop_if=isinstance(operator, ast.Or))
             case ast.Compare():
                 comparisons = (
-                    result if holds else program.compute("NOT", result) for result, holds in self._links(node)
+                    result if holds else program.compute("NOT", result)
+                    for result, holds in self._chained_comparisons(node)
                 )
                 return next(comparisons) if len(node.ops) == 1 else self._short_circuit(comparisons, stop_if=False)
         raise unsupported(node)
@@ -155,7 +156,7 @@ class Expressions:
                 self.branch(last, label, when=when)
                 self.program.place(after)
             case ast.Compare(_, operators) if len(operators) == 1 or not when:
-                for result, holds in self._links(condition):
+                for result, holds in self._chained_comparisons(condition):
                     self.program.add("IF_TRUE" if holds == when else "IF_FALSE", label, result)
             case _:
                 self.program.add("IF_TRUE" if when else "IF_FALSE", label, self.value(condition))
@@ -175,7 +176,7 @@ class Expressions:
         self.program.place(done)
         return result
 
-    def _links(self, chain: ast.Compare) -> Iterator[tuple[Register, bool]]:
+    def _chained_comparisons(self, chain: ast.Compare) -> Iterator[tuple[Register, bool]]:
         """Lazily emits each comparison of a chain such as ``a < b < c``.
 
         Yields the result register of each, and the value that the register has if the comparison is true.

@@ -41,7 +41,9 @@ class Body:
         self._consume = consume
         self._is_generator = is_generator
         nodes = ast.walk(definition)
-        self._stored = [node.id for node in nodes if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)]
+        self._assignment_targets = [
+            node.id for node in nodes if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)
+        ]
         self._variables: dict[str, Register] = {}
         self._loops: list[Label] = []  # the target of `continue` for each enclosing loop
         self._accepted = Label()  # the jump target for an element that a filter accepts
@@ -51,10 +53,10 @@ class Body:
         """Emits the function's body, with ``argument`` bound to ``parameter``."""
         if self._is_generator and not self._is_flat:
             raise Untranslatable(f"a generator in {self._kind}()")
-        for name in self._stored:
+        for name in self._assignment_targets:
             self._scope.defaults.pop(name, None)
-        if parameter in self._stored:
-            self._stored.append(parameter)  # the call assigns it too
+        if parameter in self._assignment_targets:
+            self._assignment_targets.append(parameter)  # the call assigns it too
             self._assign(ast.Name(parameter, ast.Store()), argument)
         else:
             self._scope.assigned[parameter] = argument
@@ -110,7 +112,7 @@ class Body:
     def _assignment(self, targets: Sequence[ast.expr], expression: ast.expr) -> None:
         """Emits an assignment of one expression to one or more targets."""
         match targets, expression:
-            case [ast.Name(name)], ast.Constant(literal) if self._stored.count(name) == 1:
+            case [ast.Name(name)], ast.Constant(literal) if self._assignment_targets.count(name) == 1:
                 self._scope.literals[name] = literal
         # Registers numbered from here on are temporaries of this statement.
         first_new = len(self._program.initial_values)

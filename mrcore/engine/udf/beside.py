@@ -17,7 +17,7 @@ import types
 from importlib.machinery import BuiltinImporter, FrozenImporter, ModuleSpec, PathFinder
 from typing import Any
 
-from mrcore.storage.filesystem.files import absolute_place
+from mrcore.storage.filesystem.files import absolute_import_path
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 PACKAGE = "mrcore_beside"
 NAMES_MAX = 10_000  # the maximum number of directory entries that are examined
-_FIRST = {"mrcore", "builtins", "sys", "os", "io", "abc", "codecs", "site", "stat", "encodings", "posixpath"}
+_UNSHADOWABLE = {"mrcore", "builtins", "sys", "os", "io", "abc", "codecs", "site", "stat", "encodings", "posixpath"}
 """Names that a sibling file cannot shadow: mrcore, and the modules that Python loads before it runs a script."""
 
 
@@ -36,8 +36,10 @@ def shadowing(folder: str, path: Sequence[str]) -> tuple[str, ...]:
     except OSError:
         return ()
     modules = [name.removesuffix(".py") for name in entries if _is_module(folder, name)]
-    other_directories = [directory for directory in path if absolute_place(directory) != folder]
-    return tuple([name for name in modules if name not in _FIRST and _is_elsewhere(name, other_directories, folder)])
+    other_directories = [directory for directory in path if absolute_import_path(directory) != folder]
+    return tuple(
+        [name for name in modules if name not in _UNSHADOWABLE and _is_elsewhere(name, other_directories, folder)]
+    )
 
 
 def _is_module(folder: str, name: str) -> bool:

@@ -39,7 +39,7 @@ from mrcore.engine.udf.user_main import (
     define_sentinel,
     fill_class,
     fill_function,
-    found,
+    lookup_qualified_name,
     is_of_main,
     token_of,
 )
@@ -206,7 +206,7 @@ class ValuePickler(cloudpickle.Pickler):  # type: ignore[misc]  # it has no type
         if _LAZY_ANNOTATIONS and (annotations := annotations_of(value)):
             state = (state_setter, state, annotations)
             state_setter = _fill_annotated_class
-        owner = found("__main__", name.partition(".")[0]) if name else None
+        owner = lookup_qualified_name("__main__", name.partition(".")[0]) if name else None
         definition = (token_of(value), constructor, arguments, value.__qualname__)
         return define_class, definition, (name, state_setter, state, owner), None, None, fill_class
 
@@ -246,7 +246,7 @@ def is_importable(value: Any) -> bool:
     module = getattr(value, "__module__", None)
     if not isinstance(module, str) or module == "__main__" or module in cloudpickle.list_registry_pickle_by_value():
         return False
-    return found(module, value.__qualname__) is value
+    return lookup_qualified_name(module, value.__qualname__) is value
 
 
 # ---- code and functions ------------------------------------------------------------------------

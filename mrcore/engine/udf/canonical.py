@@ -103,7 +103,7 @@ class CanonicalHasher:
         """Hashes raw bytes. The preceding header must include their length."""
         self._out.update(data)
 
-    def is_met(self, value: object, key: object = None) -> bool:
+    def hash_if_visited(self, value: object, key: object = None) -> bool:
         """Registers a visit to a non-constant value. Returns False if the caller must now hash its contents.
 
         Returns True after hashing a back-reference for a value that was visited before, or only the type name inside a
@@ -122,7 +122,7 @@ class CanonicalHasher:
         self._numbers[key] = len(self._numbers), value
         return False
 
-    def is_apart(self, value: object) -> bool:
+    def hash_in_isolation(self, value: object) -> bool:
         """Hashes a class or function in isolation if it is reached from a set member. Returns whether it did.
 
         An isolated digest does not depend on the enclosing traversal, so it is cached for other members.
@@ -134,14 +134,14 @@ class CanonicalHasher:
         if (cached := self._apart.get(address_of(value))) is not None:
             self._out.update(cached[0])
         else:
-            self._stack += (_Apart(value, self._out, self._numbers, self._open_sets), value)
+            self._stack += (_IsolationEnd(value, self._out, self._numbers, self._open_sets), value)
             self._out = xxh3_128()
             self._numbers = {}
             self._open_sets = {}
             self._is_apart = True
         return True
 
-    def _end_apart(self, frame: _Apart) -> None:
+    def _end_apart(self, frame: _IsolationEnd) -> None:
         """Caches the digest of a definition hashed in isolation, and adds it to the resumed outer traversal."""
         token = _DIGEST + self._out.digest()
         self._apart[address_of(frame.value)] = token, frame.value
@@ -242,14 +242,14 @@ class CanonicalHasher:
             self.push(value)
 
     def _list(self, value: list[Any]) -> None:
-        if not self.is_met(value):
+        if not self.hash_if_visited(value):
             is_flat = _is_flat(value)
             self.head("list", len(value), is_flat)
             (self._bulk if is_flat else self.push)(value)
 
     def _dict(self, value: dict[Any, Any]) -> None:
         """Hashes a dict as a list of keys and a list of values, each in bulk if it has only atoms or flat tuples."""
-        if self.is_met(value):
+        if self.hash_if_visited(value):
             return
         columns = list(value), list(value.values())
         are_flat = [_is_flat(column) for column in columns]
@@ -270,7 +270,7 @@ class CanonicalHasher:
             self._mixed = True
             self.head("around", level)
             return
-        if self.is_met(value) if type(value) is set else self.is_written(value):
+        if self.hash_if_visited(value) if type(value) is set else self.is_written(value):
             return
         end = _SetEnd(value)
         if _is_flat(value):
@@ -318,7 +318,7 @@ class _End(NamedTuple):
     mixed: bool
 
 
-class _Apart(NamedTuple):
+class _IsolationEnd(NamedTuple):
     """A stack marker that ends a definition hashed in isolation. It holds the state of the outer traversal."""
 
     value: object
@@ -355,7 +355,7 @@ CanonicalHasher.handlers = {
     dict: CanonicalHasher._dict,
     set: CanonicalHasher._set,
     frozenset: CanonicalHasher._set,
-    _Apart: CanonicalHasher._end_apart,
+    _IsolationEnd: CanonicalHasher._end_apart,
     _End: CanonicalHasher._end,
     _Member: CanonicalHasher._member,
     _SetEnd: CanonicalHasher._set_end,

@@ -140,7 +140,7 @@ class _ProgramPickler(ValuePickler):
             return definition_at, (number,)
         if _needs_stub(value) and (stub := self._stubs.get(_stub_key(value))) is not None:
             return _function_parts(value, stub)
-        if type(value) is types.MethodType and _is_looked_up(value):
+        if type(value) is types.MethodType and _must_pickle_as_attribute(value):
             return getattr, (value.__self__, value.__name__)
         return super().reducer_override(value)
 
@@ -189,7 +189,7 @@ def _belongs_to_task(value: object) -> bool:
     return any(str(base.__module__).startswith("mrcore.") for base in type(value).__mro__)
 
 
-def _is_looked_up(method: types.MethodType) -> bool:
+def _must_pickle_as_attribute(method: types.MethodType) -> bool:
     """Returns whether a bound method must be pickled as an attribute lookup rather than as a copy.
 
     This applies to a job that defines ``teardown`` and also helper methods. Under ``Inline``, tasks use the driver's

@@ -10,25 +10,29 @@ from __future__ import annotations
 import enum
 from typing import Any
 
-_MADE_ANEW = {
+_GENERATED_CLASS_ATTRIBUTES = {
     "__dict__", "__weakref__", "__module__", "__qualname__", "__annotate_func__", "__annotate__",
     "_generate_next_value_", "_hashable_values_", "_member_map_", "_member_names_", "_member_type_",
     "_unhashable_values_", "_unhashable_values_map_", "_value2member_map_",
 }  # fmt: skip
 """The attributes that creating an enum class sets, and that are therefore not pickled."""
-_MEMBER_MADE_ANEW = {"__objclass__", "_inverted_", "_name_", "_sort_order_", "_value_"}
+_GENERATED_MEMBER_ATTRIBUTES = {"__objclass__", "_inverted_", "_name_", "_sort_order_", "_value_"}
 
 
 def enum_parts(kind: Any) -> Any:
     """Returns the reduce tuple that pickles an enum class by value."""
     members = [(name, member._value_, _arguments(kind, member)) for name, member in kind.__members__.items()]
     class_attributes = {
-        name: value for name, value in vars(kind).items() if name not in _MADE_ANEW and name not in kind.__members__
+        name: value
+        for name, value in vars(kind).items()
+        if name not in _GENERATED_CLASS_ATTRIBUTES and name not in kind.__members__
     }
     member_attributes: dict[str, dict[str, Any]] = {}
     for name, member in kind.__members__.items():
         namespace = getattr(member, "__dict__", {})
-        member_attributes[name] = {key: value for key, value in namespace.items() if key not in _MEMBER_MADE_ANEW}
+        member_attributes[name] = {
+            key: value for key, value in namespace.items() if key not in _GENERATED_MEMBER_ATTRIBUTES
+        }
     options = {"boundary": kind._boundary_} if issubclass(kind, enum.Flag) else {}
     arguments = type(kind), kind.__name__, kind.__qualname__, kind.__module__, kind.__bases__, members, options
     return make_enum, arguments, (class_attributes, member_attributes), None, None, fill_enum
@@ -85,7 +89,7 @@ def unpickled_member_state(kind: Any) -> dict[str, list[Any]]:
     states = {}
     for name, member in kind.__members__.items():
         attributes = getattr(member, "__dict__", {})
-        state: list[Any] = [(key, attributes[key]) for key in sorted(attributes.keys() - _MEMBER_MADE_ANEW)]
+        state: list[Any] = [(key, attributes[key]) for key in sorted(attributes.keys() - _GENERATED_MEMBER_ATTRIBUTES)]
         if not _is_pickled_by_value(member):
             state.append(member._value_)
         if state:

@@ -53,7 +53,9 @@ class LibraryModules:
             return None
         if isinstance(value, types.FunctionType) and self.version(value.__globals__.get("__name__")) is None:
             return None  # a user function that has taken the name of a library function that it wraps or replaces
-        return (original_module(module, name), name, version) if _found(module, name) is value else None
+        return (
+            (original_module(module, name), name, version) if _resolve_qualified_name(module, name) is value else None
+        )
 
 
 def is_installed(path: str | None) -> bool:
@@ -83,7 +85,7 @@ def _version(module: str) -> str | None:
     return version if isinstance(version, str) else ""
 
 
-def _found(module: str, name: str) -> object:
+def _resolve_qualified_name(module: str, name: str) -> object:
     """Returns the object with a qualified name in a loaded module, or None if there is none."""
     value: Any = sys.modules.get(module)
     for part in name.split("."):

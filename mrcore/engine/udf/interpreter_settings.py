@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 # A level of recursion through C code, such as that of functools.cache, takes up to about 500 bytes of stack.
-_STACK_BYTES_A_LEVEL = 1024
+_STACK_BYTES_PER_LEVEL = 1024
 _STACK_BYTES_MAX = 2 << 30
 
 
@@ -46,7 +46,7 @@ class InterpreterSettings(NamedTuple):
             return
         # Raise the stack limit too: Python 3.11 may overflow the stack instead of raising RecursionError, and the
         # driver's stack may be larger.
-        stack_limit = max(self.stack_bytes, self.recursion_limit * _STACK_BYTES_A_LEVEL)
+        stack_limit = max(self.stack_bytes, self.recursion_limit * _STACK_BYTES_PER_LEVEL)
         stack_limit = _STACK_BYTES_MAX if self.stack_bytes < 0 else min(stack_limit, _STACK_BYTES_MAX)
         soft, hard = resource.getrlimit(resource.RLIMIT_STACK)
         if 0 <= soft < stack_limit:

@@ -58,7 +58,7 @@ class JobLoader:
 
     def __init__(self, file: JobFile) -> None:
         self.file = file
-        self.noted: dict[tuple[str, str], _Token] = {}
+        self.noted: dict[tuple[str, str], _ValueSnapshot] = {}
 
     def create_module(self, spec: ModuleSpec) -> None:
         """Returns None, so that Python creates an ordinary module."""
@@ -74,7 +74,7 @@ class JobLoader:
         return importlib.util.decode_source(self.file.source)
 
 
-_ran: list[types.ModuleType] = []  # the modules of job files, in the order in which they were loaded
+_loaded_job_modules: list[types.ModuleType] = []  # the modules of job files, in the order in which they were loaded
 
 
 def load_job_file(file: JobFile, *, note: bool = False) -> types.ModuleType:
@@ -97,23 +97,23 @@ def load_job_file(file: JobFile, *, note: bool = False) -> types.ModuleType:
     module = importlib.util.module_from_spec(spec)
     module.__file__ = file.path
     sys.modules[file.module] = module
-    _ran.append(module)
+    _loaded_job_modules.append(module)
     sys.argv = list(file.arguments)
     set_up(file.folder, file.shadowing)
-    _show_lines(file)
+    _cache_source_lines(file)
     try:
         loader.exec_module(module)
     except BaseException:
         sys.modules.pop(file.module, None)
         raise
     if note:
-        loader.noted = {(owner, name): _Token(value) for owner, name, value in _parts(module)}
+        loader.noted = {(owner, name): _ValueSnapshot(value) for owner, name, value in _tracked_attributes(module)}
     return module
 
 
 def job_modules() -> list[types.ModuleType]:
     """Returns the modules of the job files that this process has loaded."""
-    return [module for module in _ran if sys.modules.get(module.__name__) is module]
+    return [module for module in _loaded_job_modules if sys.modules.get(module.__name__) is module]
 
 
 def job_file_of(module: types.ModuleType) -> JobFile:
@@ -128,9 +128,9 @@ def changes(module: types.ModuleType) -> list[Change]:
     loader = _loader(module)
     snapshots = {} if loader is None else loader.noted
     changed: list[Change] = []
-    for owner, name, value in _parts(module):
+    for owner, name, value in _tracked_attributes(module):
         snapshot = snapshots.get((owner, name))
-        if snapshot is None or snapshot.is_other(value):
+        if snapshot is None or snapshot.differs_from(value):
             changed.append((owner, name, value))
     return changed
 
@@ -158,7 +158,7 @@ def module_name(path: str) -> str:
     return "job_file_" + "".join(letter if letter.isidentifier() or letter.isdecimal() else "_" for letter in stem)
 
 
-def _show_lines(file: JobFile) -> None:
+def _cache_source_lines(file: JobFile) -> None:
     """Puts the job file's source into ``linecache``, so that tracebacks are unaffected by later edits."""
     try:
         lines = importlib.util.decode_source(file.source).splitlines(keepends=True)
@@ -170,7 +170,7 @@ def _show_lines(file: JobFile) -> None:
 # ---- snapshots of a module's contents ------------------------------------------------------------
 
 
-class _Token:
+class _ValueSnapshot:
     """A snapshot for detecting changes: the object itself and, if it is mutable and picklable, its digest."""
 
     __slots__ = ("digest", "value")
@@ -179,7 +179,7 @@ class _Token:
         self.value = value
         self.digest = _digest(value)
 
-    def is_other(self, value: object) -> bool:
+    def differs_from(self, value: object) -> bool:
         """Returns whether ``value`` is a different object, or has been mutated since the snapshot."""
         return value is not self.value or (self.digest is not None and _digest(value) != self.digest)
 
@@ -211,7 +211,7 @@ class _Hash:
         return len(data)
 
 
-def _parts(module: types.ModuleType) -> Iterator[Change]:
+def _tracked_attributes(module: types.ModuleType) -> Iterator[Change]:
     """Yields (owner, name, value) for the attributes of a module and of the classes and functions defined in it.
 
     Names of the forms ``__name`` and ``_name_`` are skipped.

@@ -10,7 +10,7 @@ import io
 import pickle
 from typing import Any
 
-from mrcore.engine.udf.user_main import forget_main, keep_main
+from mrcore.engine.udf.user_main import forget_main, freeze_main_definitions
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -45,7 +45,7 @@ class LoadedDefinitions:
         if pickled:
             unpickler = pickle.Unpickler(io.BytesIO(pickled))
             self._values = [*unpickler.load(), *unpickler.load()]
-            keep_main()
+            freeze_main_definitions()
 
     def load_program(self, pickled: bytes) -> Any:
         """Unpickles a fresh copy of a program, linked to the loaded definitions. Unpickling errors propagate."""

@@ -16,7 +16,7 @@ from xxhash import xxh3_128_hexdigest
 from mrcore.engine.udf.beside import with_own_imports
 from mrcore.engine.udf.installed import is_installed
 from mrcore.errors import InputError, SerializationError, shown
-from mrcore.storage.filesystem.files import absolute_place
+from mrcore.storage.filesystem.files import absolute_import_path
 from mrcore.storage.inputs.source_file import read_source
 
 TYPE_CHECKING = False
@@ -109,12 +109,12 @@ def checks_of_modules() -> dict[str, str]:
 
 
 def places_of_modules() -> tuple[bytes, ...]:
-    """Returns this process's ``sys.path`` as absolute paths, for :func:`find_modules` in another process."""
-    return tuple([os.fsencode(absolute_place(entry)) for entry in sys.path])  # "" means the working directory
+    """Returns this process's ``sys.path`` as absolute paths, for :func:`set_module_path` in another process."""
+    return tuple([os.fsencode(absolute_import_path(entry)) for entry in sys.path])  # "" means the working directory
 
 
-def find_modules(places: tuple[bytes, ...]) -> None:
+def set_module_path(places: tuple[bytes, ...]) -> None:
     """Replaces ``sys.path`` with the driver's, given as ``places``. Does nothing if that is empty or equivalent."""
     new_path = [os.fsdecode(entry) for entry in places]
-    if new_path and new_path not in (sys.path, [absolute_place(entry) for entry in sys.path]):
+    if new_path and new_path not in (sys.path, [absolute_import_path(entry) for entry in sys.path]):
         sys.path[:] = new_path

@@ -50,14 +50,14 @@ class ProgramPickler:
         from mrcore.engine.udf.job_file import job_file_of, job_modules
         from mrcore.engine.udf.module_files import checks_of_modules
 
-        job_files = [(job_file_of(module), _changes(module)) for module in job_modules()]
+        job_files = [(job_file_of(module), _dump_module_changes(module)) for module in job_modules()]
         module_checksums = checks_of_modules()
         self.files = [*module_checksums, *[file.path for file, _ in job_files]]
         try:
             self._definitions = Definitions(programs, named)
         except Exception as error:
-            faulty = next((program for program in programs if not _can(program)), list(named))
-            raise _unpicklable(faulty, "the job", error) from error
+            faulty = next((program for program in programs if not _can_pickle(program)), list(named))
+            raise _pickling_error(faulty, "the job", error) from error
         self._shared = pickle.dumps((interpreter_settings(), job_files, module_checksums, self._definitions.pickled), 5)
         self._digest = xxh3_128_digest(self._shared)
 
@@ -70,7 +70,7 @@ class ProgramPickler:
         try:
             pickled = self._definitions.dump_program(program)
         except Exception as error:
-            raise _unpicklable(program, "the job", error) from error
+            raise _pickling_error(program, "the job", error) from error
         return pickle.dumps((self._digest, self._shared, pickled), 5)
 
 
@@ -79,13 +79,13 @@ def dump_program(program: object) -> bytes:
     return ProgramPickler([program]).dump(program)
 
 
-def _changes(module: types.ModuleType) -> bytes:
+def _dump_module_changes(module: types.ModuleType) -> bytes:
     """Pickles the changes that the driver made to a job module after running it; returns ``b""`` if there are none."""
     from mrcore.engine.udf.job_file import changes
 
     assignments = changes(module)
     for owner, name, value in assignments:
-        if not _can(value):
+        if not _can_pickle(value):
             # Pickle this value alone, to raise an error that names the global.
             dump_with_code(value, f"the global {owner + '.' if owner else ''}{name} of {module.__file__}")
     return dump_with_code(assignments, "the job") if assignments else b""
@@ -175,14 +175,14 @@ def dump_with_code(value: object, name: str, sent: dict[str, Any] | None = None)
     try:
         return dump_by_value(value, sent)
     except Exception as error:
-        raise _unpicklable(value, name, error) from error
+        raise _pickling_error(value, name, error) from error
 
 
-def _unpicklable(value: object, name: str, error: Exception) -> SerializationError:
+def _pickling_error(value: object, name: str, error: Exception) -> SerializationError:
     """Returns the error for a value that failed to pickle, with the path to the part that caused the failure."""
     from mrcore.kernels.python.groups import ValuesReadError
 
-    path, type_name = _culprit(value)
+    path, type_name = _find_unpicklable_part(value)
     if isinstance(error, ValuesReadError):  # its message already gives a remedy
         return SerializationError(f"cannot be pickled: {name}{path}: {error}")
     return SerializationError(
@@ -191,18 +191,18 @@ def _unpicklable(value: object, name: str, error: Exception) -> SerializationErr
     )
 
 
-def _culprit(value: object) -> tuple[str, str]:
+def _find_unpicklable_part(value: object) -> tuple[str, str]:
     """Returns the path and the type name of the innermost part of a value that cannot be pickled."""
     tests_left = [PARTS_MAX]
     path = ""
     current = value
     # Descend into the first unpicklable part, until all parts of the current object can be pickled.
     for _ in range(DEPTH_MAX):
-        for path_step, part in _found_parts(current):
+        for path_step, part in _readable_parts(current):
             tests_left[0] -= 1
             if tests_left[0] < 0:
                 break
-            if not _can(part):
+            if not _can_pickle(part):
                 path = path + path_step
                 current = part
                 break
@@ -211,7 +211,7 @@ def _culprit(value: object) -> tuple[str, str]:
     return path, f"{type(current).__module__}.{type(current).__qualname__}".removeprefix("builtins.")
 
 
-def _can(value: object) -> bool:
+def _can_pickle(value: object) -> bool:
     from mrcore.engine.udf.by_value import dump_by_value
 
     try:
@@ -221,7 +221,7 @@ def _can(value: object) -> bool:
     return True
 
 
-def _found_parts(value: object) -> list[tuple[str, object]]:
+def _readable_parts(value: object) -> list[tuple[str, object]]:
     """Returns up to ``PARTS_MAX`` (path step, part) pairs of a value, stopping early if reading a part raises."""
     parts = []
     with contextlib.suppress(Exception):
@@ -246,7 +246,7 @@ def _parts(value: object) -> Iterator[tuple[str, object]]:
         yield "", value.__self__
         yield "", value.__func__
     elif isinstance(value, types.FunctionType):
-        yield from _held_by_function(value)
+        yield from _function_references(value)
     elif not isinstance(value, type):
         yield from ((f".{name}", part) for name, part in getattr(value, "__dict__", {}).items())
         for cls in type(value).__mro__:
@@ -255,7 +255,7 @@ def _parts(value: object) -> Iterator[tuple[str, object]]:
             yield from ((f".{name}", getattr(value, name)) for name in names if hasattr(value, name))
 
 
-def _held_by_function(function: types.FunctionType) -> Iterator[tuple[str, object]]:
+def _function_references(function: types.FunctionType) -> Iterator[tuple[str, object]]:
     """Yields (path step, value) for each closure variable, global and default argument that a function uses."""
     code = function.__code__
     for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):

@@ -23,13 +23,13 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-_OWN: WeakKeyDictionary[type, str] = WeakKeyDictionary()
+_DEFINED_CLASS_TOKENS: WeakKeyDictionary[type, str] = WeakKeyDictionary()
 """Tokens of classes that this process defined and sent by value. A redefined class gets a new token."""
-_MADE: WeakKeyDictionary[type, str] = WeakKeyDictionary()
+_RECEIVED_CLASS_TOKENS: WeakKeyDictionary[type, str] = WeakKeyDictionary()
 """Tokens of classes that this process received by value."""
 _CLASSES: WeakValueDictionary[str, type] = WeakValueDictionary()
 """All defined and received classes, by token."""
-_BARE: WeakKeyDictionary[type, frozenset[str]] = WeakKeyDictionary()
+_SKELETON_ATTRIBUTES: WeakKeyDictionary[type, frozenset[str]] = WeakKeyDictionary()
 """The attribute names that each received class had before :func:`fill_class` ran."""
 
 
@@ -54,7 +54,7 @@ class WorkerMain(types.ModuleType):
         return getattr(self, name)
 
 
-def stand_in(lazy_classes: Mapping[str, bytes] | None = None) -> None:
+def install_worker_main(lazy_classes: Mapping[str, bytes] | None = None) -> None:
     """Replaces this worker's ``__main__`` with a :class:`WorkerMain`; a second call does nothing.
 
     Args:
@@ -65,7 +65,7 @@ def stand_in(lazy_classes: Mapping[str, bytes] | None = None) -> None:
         sys.modules["__main__"] = WorkerMain(main, lazy_classes or {})
 
 
-def keep_main() -> None:
+def freeze_main_definitions() -> None:
     """Freezes the classes and functions in a worker's ``__main__``, so that later pickles do not overwrite them."""
     if isinstance(main := sys.modules["__main__"], WorkerMain):
         main.mrcore_is_kept = True
@@ -81,7 +81,7 @@ def forget_main() -> None:
         main.mrcore_is_kept = False
 
 
-def found(module: str | None, name: str) -> Any:
+def lookup_qualified_name(module: str | None, name: str) -> Any:
     """Returns the object with a qualified name in an already imported module, or None if there is no such object."""
     value: Any = sys.modules.get(module or "")
     for part in name.split("."):
@@ -94,14 +94,17 @@ def found(module: str | None, name: str) -> Any:
 
 def is_of_main(value: Any) -> bool:
     """Returns whether a class or function belongs to ``__main__`` and can be found there by its qualified name."""
-    return getattr(value, "__module__", None) == "__main__" and found("__main__", value.__qualname__) is value
+    return (
+        getattr(value, "__module__", None) == "__main__"
+        and lookup_qualified_name("__main__", value.__qualname__) is value
+    )
 
 
 def token_of(cls: type) -> str:
     """Returns the token that identifies a class pickled by value, in both the sending and the receiving processes."""
-    token = _MADE.get(cls)
+    token = _RECEIVED_CLASS_TOKENS.get(cls)
     if token is None:
-        token = _OWN.setdefault(cls, secrets.token_hex(16))
+        token = _DEFINED_CLASS_TOKENS.setdefault(cls, secrets.token_hex(16))
         _CLASSES[token] = cls
     return token
 
@@ -114,10 +117,11 @@ def define_class(token: str, create_class: Callable[..., type], arguments: tuple
         cls = RUNNING.code.find_class(arguments[1]) or cls
     if cls is None:
         cls = create_class(*arguments)
-        if cls not in _OWN:  # cloudpickle tracks classes too, and may return one that this process defined
+        # Cloudpickle tracks classes too, and may return one that this process defined.
+        if cls not in _DEFINED_CLASS_TOKENS:
             cls.__qualname__ = qualname or cls.__qualname__  # cloudpickle loses the qualified name
-            _MADE[cls] = token
-            _BARE.setdefault(cls, frozenset(vars(cls)))
+            _RECEIVED_CLASS_TOKENS[cls] = token
+            _SKELETON_ATTRIBUTES.setdefault(cls, frozenset(vars(cls)))
             _CLASSES[token] = cls
     return cls
 
@@ -131,17 +135,17 @@ def fill_class(cls: type, state: tuple[str, Callable[[type, Any], None], Any, ty
             attributes, and the outermost class that encloses its definition.
     """
     name, set_attributes, attributes, _ = state
-    if cls not in _MADE:
+    if cls not in _RECEIVED_CLASS_TOKENS:
         return
     if isinstance(main := sys.modules["__main__"], WorkerMain):
         if not main.mrcore_is_kept:
             main.mrcore_classes.add(cls)
-            for stale_name in vars(cls).keys() - _BARE[cls]:  # added by an earlier job or its functions
+            for stale_name in vars(cls).keys() - _SKELETON_ATTRIBUTES[cls]:  # added by an earlier job or its functions
                 type.__delattr__(cls, stale_name)
         elif cls in main.mrcore_classes:
             return
     set_attributes(cls, attributes)
-    _put(name, cls)
+    _add_to_worker_main(name, cls)
 
 
 def fill_function(function: Any, state: tuple[str, Callable[[Any, Any], None] | None, Any]) -> None:
@@ -151,20 +155,20 @@ def fill_function(function: Any, state: tuple[str, Callable[[Any, Any], None] | 
         set_attributes(function, attributes)
     elif attributes:
         vars(function).update(attributes)
-    _put(name, function)
+    _add_to_worker_main(name, function)
 
 
 def define_sentinel(name: str) -> object:
     """Returns the ``sentinel(name)`` of ``__main__`` (Python 3.15), creating it if this worker does not have it yet."""
-    marker = found("__main__", name)
+    marker = lookup_qualified_name("__main__", name)
     if marker is None:
         marker = vars(builtins)["sentinel"](name)
         marker.__module__ = "__main__"
-        _put(name, marker)
+        _add_to_worker_main(name, marker)
     return marker
 
 
-def _put(name: str, value: object) -> None:
+def _add_to_worker_main(name: str, value: object) -> None:
     """Binds a name in a worker's ``__main__``, unless it is already bound to a frozen definition of the job."""
     main = sys.modules["__main__"]
     # A dotted name is an attribute of its enclosing class, which was pickled with it.

@@ -6,8 +6,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-AGAIN_NS = 3_600_000_000_000
-LOOK_NS = 1_000_000_000
+REPEAT_WARNING_NS = 3_600_000_000_000
+CLOCK_CHECK_INTERVAL_NS = 1_000_000_000
 
 
 def offset_text(ahead_ms: int) -> str:
@@ -27,9 +27,9 @@ class ClockWatch:
     def __init__(self, note: Callable[[str], None]) -> None:
         self._note = note
         self._next_ns = 0
-        self._told_ns: dict[str, int] = {}  # the time of the last warning, by machine name
+        self._warned_ns: dict[str, int] = {}  # the time of the last warning, by machine name
 
-    def look(self, clocks: Iterable[tuple[str, int | None]], now_ns: int) -> None:
+    def check_clocks(self, clocks: Iterable[tuple[str, int | None]], now_ns: int) -> None:
         """Warns about skewed clocks. Does nothing if the last check was less than a second ago.
 
         Args:
@@ -39,12 +39,14 @@ class ClockWatch:
         """
         if now_ns < self._next_ns:
             return
-        self._next_ns = now_ns + LOOK_NS
-        self._told_ns = {name: warned_ns for name, warned_ns in self._told_ns.items() if now_ns < warned_ns + AGAIN_NS}
+        self._next_ns = now_ns + CLOCK_CHECK_INTERVAL_NS
+        self._warned_ns = {
+            name: warned_ns for name, warned_ns in self._warned_ns.items() if now_ns < warned_ns + REPEAT_WARNING_NS
+        }
         for name, skew_ms in clocks:
-            if skew_ms and name not in self._told_ns:
-                self._told_ns[name] = now_ns
+            if skew_ms and name not in self._warned_ns:
+                self._warned_ns[name] = now_ns
                 advice = "jobs are not affected, but log lines may be out of order: check time synchronization (NTP)"
                 self._note(f"the clock of {name} is {offset_text(skew_ms)}, compared with the local clock: {advice}")
             elif skew_ms == 0:
-                self._told_ns.pop(name, None)
+                self._warned_ns.pop(name, None)

@@ -7,7 +7,8 @@ The caller supplies the transport and the time, and makes all calls from one thr
    ``tick`` every ``SchedulerConfig.tick_ns``, and ``submit`` and ``cancel`` for jobs.
 3. These calls only queue actions: they send nothing except handshake replies. Soon afterwards the caller calls
    ``flush``, which appends all records, syncs once, and only then executes the other actions in order. A submitted job
-   is durable when ``flush`` returns. Before that, ``hasten`` may start attempts that depend on no pending record.
+   is durable when ``flush`` returns. Before that, ``start_early_attempts`` may start attempts that depend on no pending
+   record.
 4. **Any error except UsageError is fatal to this coordinator**, whether it comes from the journal, the disk or the
    outputs. An action runs only after the preceding records are durable, so a new coordinator on the same disk can
    resume where this one stopped. The failed coordinator need not be closed first, because it has acknowledged nothing
@@ -46,7 +47,7 @@ if TYPE_CHECKING:
     from mrcore.executors.coordinator.replicated_log import ReplicatedLog
     from mrcore.executors.coordinator.session import Connection
     from mrcore.executors.coordinator.settings import Settings
-    from mrcore.scheduler.records import Loose, Record
+    from mrcore.scheduler.records import ExternalRecord, Record
     from mrcore.scheduler.spec import StageSpec
     from mrcore.wire.cluster_fields import InputFile, JobKey
     from mrcore.wire.handshake import Peer
@@ -115,7 +116,7 @@ class Coordinator:
         try:
             messages = session.receive(data, now_ns) if session.open else ()
             for message in messages:
-                self._take(session, message, now_ns)
+                self._handle_message(session, message, now_ns)
                 if not session.open:
                     return
         except (AuthenticationError, ProtocolError) as error:
@@ -209,7 +210,7 @@ class Coordinator:
         """Closes connections whose handshake has timed out, and runs the scheduler's periodic work."""
         for session in list(self._unauthenticated):
             try:
-                session.check_patience(now_ns)
+                session.check_handshake_timeout(now_ns)
             except AuthenticationError as error:
                 self._observer.on_peer_error("", error)
                 self.close(session, now_ns)
@@ -232,7 +233,7 @@ class Coordinator:
         check_submission(job, stages, options)
         self._handle(events.JobSubmitted(job, stages, options, payload, finished), now_ns)
 
-    def keep(self, record: Loose) -> None:
+    def keep(self, record: ExternalRecord) -> None:
         """Queues a journal record that does not affect scheduling. The observer is notified once it is durable."""
         self._actions += self.scheduler.keep(record)
 
@@ -259,20 +260,22 @@ class Coordinator:
 
         That is the case if only task results of unfinished stages are pending. Workers can resend those after a crash.
         """
-        return all(isinstance(action, actions.PublishOutput) or self._is_early(action) for action in self._actions)
+        return all(
+            isinstance(action, actions.PublishOutput) or self._is_mid_stage_commit(action) for action in self._actions
+        )
 
-    def _is_early(self, action: actions.Action) -> bool:
+    def _is_mid_stage_commit(self, action: actions.Action) -> bool:
         """Whether an action journals a commit in a stage that still has unfinished tasks."""
         record = action.record if isinstance(action, actions.AppendJournal) else None
         return isinstance(record, AttemptCommitted) and not self.scheduler.is_done(record.id)
 
-    def hasten(self, now_ns: int) -> None:
+    def start_early_attempts(self, now_ns: int) -> None:
         """Starts the queued attempts that do not have to wait for the journal."""
         early, self._actions = self._early.pick(self._actions)
         for action in early:
             self._observer.on_action(action, now_ns)
             self._dispatcher.carry_out(action)
-        self._take_back(now_ns)
+        self._handle_dispatch_failures(now_ns)
 
     def take(self) -> Batch | None:
         """Removes and returns the pending actions as a batch, or returns None if there are none."""
@@ -298,14 +301,14 @@ class Coordinator:
 
         Raises the same errors as :meth:`write`.
         """
-        self._early.go_on()
+        self._early.mark_durable()
         for record in batch.records:
             self._observer.on_record_durable(record)
         for action in batch.actions:
             if not isinstance(action, actions.AppendJournal):
                 self._observer.on_action(action, now_ns)
                 self._dispatcher.carry_out(action)
-        self._take_back(now_ns)
+        self._handle_dispatch_failures(now_ns)
         if self._actions:
             return
         if self._log.size > max(self._settings.compact_bytes, 2 * self._snapshot_bytes):
@@ -333,7 +336,7 @@ class Coordinator:
 
     # Messages from workers
 
-    def _take(self, session: Session, message: wire.FromWorker, now_ns: int) -> None:
+    def _handle_message(self, session: Session, message: wire.FromWorker, now_ns: int) -> None:
         """Handles a worker's message: notifies the observer, updates the session and passes the scheduler its event."""
         event = event_of(message, session.worker)
         self._observer.on_message(session.worker, message, now_ns)
@@ -341,7 +344,7 @@ class Coordinator:
             assert event is not None
             self._register(session, message, event, now_ns)
             return
-        if isinstance(message, wire.Aside):
+        if isinstance(message, wire.NonSchedulerMessage):
             return  # only the observer handles these messages
         session.spoken = message.generation
         if isinstance(message, wire.Heartbeat) and message.files_added:
@@ -357,13 +360,13 @@ class Coordinator:
             if (
                 isinstance(message, wire.Heartbeat)
                 and self._settings.answers_heartbeats
-                and not _is_refused(new_actions)
+                and not _revokes_lease(new_actions)
             ):
                 self._actions.append(AnswerHeartbeat(session.worker, message.generation, message.sequence))
 
     def _register(self, session: Session, message: wire.Register, event: events.Event, now_ns: int) -> None:
         """Registers a worker, replacing its previous generation on this connection and updating its address."""
-        if self._is_late(session):
+        if self._is_superseded(session):
             self.close(session, now_ns, is_broken=True)
             return
         worker = session.worker
@@ -371,21 +374,21 @@ class Coordinator:
         dispatcher.granted.pop((worker, session.generation), None)
         session.generation = 0
         session.inputs_sent.clear()
-        dispatcher.holdings.begin_anew(worker)
+        dispatcher.holdings.reset_worker(worker)
         for action in self._handle(event, now_ns):
             if isinstance(action, actions.GrantLease) and action.worker == worker:
                 session.generation = action.generation
                 dispatcher.granted[worker, action.generation] = session
-        if dispatcher.move(message):
+        if dispatcher.update_addresses(message):
             self._actions.append(TellAddresses(worker))
 
-    def _is_late(self, session: Session) -> bool:
+    def _is_superseded(self, session: Session) -> bool:
         """Whether the session's worker has abandoned it by registering on a newer connection."""
         siblings = list(self._dispatcher.sessions.get(session.worker, ()))
         newer = siblings[siblings.index(session) + 1 :] if session in siblings else ()
         return any(sibling.generation for sibling in newer)
 
-    def _take_back(self, now_ns: int) -> None:
+    def _handle_dispatch_failures(self, now_ns: int) -> None:
         """Handles actions that failed: closes broken connections, and reports attempts that could not be started."""
         dispatcher = self._dispatcher
         broken_sessions = dispatcher.broken
@@ -406,6 +409,6 @@ class Coordinator:
         return new_actions
 
 
-def _is_refused(new_actions: Sequence[actions.Action]) -> bool:
+def _revokes_lease(new_actions: Sequence[actions.Action]) -> bool:
     """Whether any of the actions revokes a worker's lease."""
     return any(isinstance(action, actions.RevokeLease) for action in new_actions)

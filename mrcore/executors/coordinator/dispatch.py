@@ -132,7 +132,7 @@ class Dispatcher:
         self._hosts: dict[str, str] = {}  # has the same keys as _addresses
         self._partners = Partners()
 
-    def move(self, registration: wire.Register) -> bool:
+    def update_addresses(self, registration: wire.Register) -> bool:
         """Records a registering worker's host and data addresses. Returns whether the addresses have changed."""
         worker = registration.worker
         addresses = registration.addresses
@@ -162,14 +162,14 @@ class Dispatcher:
         if authorized_jobs or stale_jobs:
             replies.append(AnswerFiles(worker, tuple(authorized_jobs), tuple(stale_jobs)))
         replicated = tuple(
-            [name for name in names if self._replicas(name.partition(".")[0]) > 1 and self._is_there(name)]
+            [name for name in names if self._replicas(name.partition(".")[0]) > 1 and self._is_committed_output(name)]
         )
         if replicated:
             self.holdings.note_copies(worker, replicated)
             replies.append(TellCopies(worker, replicated))
         return replies
 
-    def _is_there(self, name: str) -> bool:
+    def _is_committed_output(self, name: str) -> bool:
         """Whether this is the name of a committed output."""
         try:
             return self._scheduler.output(parse_output_name(name)) is not None
@@ -190,14 +190,14 @@ class Dispatcher:
         match action:
             case actions.GrantLease():
                 registered = wire.Registered(action.generation, action.lease_ns, action.heartbeat_ns)
-                self._say(self.granted.get((action.worker, action.generation)), [registered])
+                self._send_messages(self.granted.get((action.worker, action.generation)), [registered])
             case actions.RevokeLease():
                 # A fenced worker may use any of its sessions.
                 for session in list(self.sessions.get(action.worker, ())):
                     if action.generation in (session.generation, session.spoken):
-                        self._say(session, [wire.LeaseLost(action.generation)])
+                        self._send_messages(session, [wire.LeaseLost(action.generation)])
             case AnswerHeartbeat(worker, generation, sequence):
-                self._say(self.granted.get((worker, generation)), [wire.Heard(generation, sequence)])
+                self._send_messages(self.granted.get((worker, generation)), [wire.Heard(generation, sequence)])
             case actions.StartAttempt():
                 self._start(action)
             case actions.ResumeAttempt():
@@ -208,7 +208,7 @@ class Dispatcher:
                 self._cancel(action)
             case actions.PublishOutput():
                 self._jobs.publish_output(action.attempt)
-                self._have_copied(action.attempt)
+                self._replicate_output(action.attempt)
             case actions.DiscardOutput():
                 self._discard(action)
             case actions.EndJob():
@@ -220,9 +220,9 @@ class Dispatcher:
             case AnswerFiles():
                 self._answer_files(action)
             case TellAddresses():
-                self._tell_addresses(action.worker)
+                self._announce_addresses(action.worker)
             case TellCopies():
-                self._tell_copies(action)
+                self._announce_replicas(action)
             case _:
                 raise AssertionError(f"the dispatcher has no handler for action {action}")
 
@@ -237,7 +237,7 @@ class Dispatcher:
             job = self._scheduler.ledger.jobs.get(attempt.job)
             inputs = self._inputs(action.inputs)
             options = JobOptions() if job is None else job.options
-            self._say(
+            self._send_messages(
                 session,
                 start_messages(
                     action,
@@ -262,32 +262,32 @@ class Dispatcher:
         if session is not None and action.inputs_total:
             session.inputs_sent[action.attempt] = action.inputs
             inputs = self._inputs(action.inputs)
-            self._say(session, input_messages(action.attempt, action.generation, inputs))
+            self._send_messages(session, input_messages(action.attempt, action.generation, inputs))
 
     def _add_inputs(self, action: actions.AddInputs) -> None:
         """Sends newly committed inputs to a running attempt."""
         session = self.granted.get((action.worker, action.generation))
         if session is not None and action.attempt in session.inputs_sent:
-            session.inputs_sent[action.attempt] = _joined(session.inputs_sent[action.attempt], action.inputs)
+            session.inputs_sent[action.attempt] = _extend_ranges(session.inputs_sent[action.attempt], action.inputs)
             inputs = self._inputs(action.inputs)
-            self._say(session, input_messages(action.attempt, action.generation, inputs))
+            self._send_messages(session, input_messages(action.attempt, action.generation, inputs))
 
     def _cancel(self, action: actions.CancelAttempt) -> None:
         session = self.granted.get((action.worker, action.generation))
         if session is not None:
             session.inputs_sent.pop(action.attempt, None)
-            self._say(session, [cancel_message(action.attempt, action.generation, action.reason)])
+            self._send_messages(session, [cancel_message(action.attempt, action.generation, action.reason)])
 
     def _discard(self, action: actions.DiscardOutput) -> None:
         """Removes an output from shared storage, or asks the worker that stores it to remove it."""
         if not action.holder:
             self._jobs.discard_output(action.attempt)
             return
-        if (session := self._registered(action.holder)) is not None:
+        if (session := self._registered_session(action.holder)) is not None:
             reason = CancelReason.TWIN_COMMITTED
-            self._say(session, [cancel_message(action.attempt, session.generation, reason)])
+            self._send_messages(session, [cancel_message(action.attempt, session.generation, reason)])
 
-    def _have_copied(self, attempt: AttemptId) -> None:
+    def _replicate_output(self, attempt: AttemptId) -> None:
         """Asks other workers to copy a committed output, if its job requests replicas."""
         extra_replicas = self._replicas(attempt.job) - 1
         output = self._scheduler.output(attempt) if extra_replicas else None
@@ -298,13 +298,13 @@ class Dispatcher:
         if file is None or not keys:
             return
         for worker in self._partners.of(
-            output.holder, extra_replicas, self._hosts, lambda name: bool(self._registered(name))
+            output.holder, extra_replicas, self._hosts, lambda name: bool(self._registered_session(name))
         ):
-            session = self._registered(worker)
+            session = self._registered_session(worker)
             assert session is not None
-            self._say(session, [wire.CopyOutput(session.generation, file, keys[0])])
+            self._send_messages(session, [wire.CopyOutput(session.generation, file, keys[0])])
 
-    def _tell_copies(self, action: TellCopies) -> None:
+    def _announce_replicas(self, action: TellCopies) -> None:
         """Sends the addresses of new replicas to the attempts that read those outputs."""
         files_by_stage: dict[tuple[str, int], list[InputFile]] = {}  # keyed by (job, stage)
         for name in action.names:
@@ -320,32 +320,32 @@ class Dispatcher:
                     for input_range in ranges
                     for file in files_by_stage.get((input_range.job, input_range.stage), ())
                 ]
-                self._say(session, input_messages(attempt, session.generation, inputs))
+                self._send_messages(session, input_messages(attempt, session.generation, inputs))
 
     def say(self, worker: str, message: wire.FromCoordinator) -> None:
         """Sends a message to a worker, if it is registered."""
-        self._say(self._registered(worker), [message])
+        self._send_messages(self._registered_session(worker), [message])
 
-    def _registered(self, worker: str) -> Session | None:
+    def _registered_session(self, worker: str) -> Session | None:
         """Returns a worker's newest session if the worker is registered on it, and otherwise None."""
         sessions = list(self.sessions.get(worker, ()))
         return sessions[-1] if sessions and sessions[-1].generation else None
 
     def _answer_files(self, action: AnswerFiles) -> None:
         """Sends a worker the access keys for its files of running jobs, and has it delete those of other jobs."""
-        session = self._registered(action.worker)
+        session = self._registered_session(action.worker)
         if session is not None and (keys := self.holdings.keys(action.running)):
-            self._say(session, [wire.HeldKeys(session.generation, keys)])
+            self._send_messages(session, [wire.HeldKeys(session.generation, keys)])
             # Let readers retry that failed while the worker was away or lacked the keys.
-            self._tell_addresses(action.worker)
+            self._announce_addresses(action.worker)
         for job in action.others:
             self.holdings.end(job)
             self._forget(action.worker, job)
 
     def _forget(self, worker: str, job: str) -> None:
         """Asks a worker, if it is registered, to delete its files of a job."""
-        if (session := self._registered(worker)) is not None:
-            self._say(session, [wire.ForgetJob(session.generation, job)])
+        if (session := self._registered_session(worker)) is not None:
+            self._send_messages(session, [wire.ForgetJob(session.generation, job)])
 
     def _keys(self, attempt: AttemptId) -> tuple[JobKey, ...]:
         """Returns the access keys of an attempt's own job and of every job whose outputs it reads."""
@@ -353,7 +353,7 @@ class Dispatcher:
         source_jobs = [name for name, _ in job.specs[attempt.stage].reads_steps] if job is not None else []
         return self.holdings.keys([attempt.job, *source_jobs])
 
-    def _tell_addresses(self, worker: str) -> None:
+    def _announce_addresses(self, worker: str) -> None:
         """Sends a worker's current addresses to all attempts that read its outputs."""
         inputs_cache: dict[tuple[actions.InputRange, ...], list[InputFile]] = {}  # most attempts read the same ranges
         for session in list(self.granted.values()):
@@ -361,7 +361,7 @@ class Dispatcher:
                 if ranges not in inputs_cache:
                     inputs_cache[ranges] = self._inputs(ranges, worker)
                 if inputs := inputs_cache[ranges]:
-                    self._say(session, input_messages(attempt, session.generation, inputs))
+                    self._send_messages(session, input_messages(attempt, session.generation, inputs))
 
     def _inputs(self, ranges: Sequence[actions.InputRange], holder: str | None = None) -> list[InputFile]:
         """Returns the outputs in ``ranges`` whose location is known, optionally only those stored on ``holder``."""
@@ -384,7 +384,7 @@ class Dispatcher:
             name, output.size_bytes, encode_check(output.check), addresses, replica_addresses, output.digest
         )
 
-    def _say(self, session: Session | None, messages: Iterable[wire.FromCoordinator]) -> None:
+    def _send_messages(self, session: Session | None, messages: Iterable[wire.FromCoordinator]) -> None:
         """Sends messages on a session if it is open. Adds the session to ``broken`` if that fails."""
         if session is None or not session.open:
             return
@@ -394,7 +394,7 @@ class Dispatcher:
             self.broken.append(session)
 
 
-def _joined(
+def _extend_ranges(
     sent: tuple[actions.InputRange, ...], added: tuple[actions.InputRange, ...]
 ) -> tuple[actions.InputRange, ...]:
     """Returns one input range per stage, extending each range in ``sent`` by the matching range in ``added``."""

@@ -20,7 +20,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-_SAID_BEFORE = of.GrantLease | of.RevokeLease | of.ResumeAttempt | of.CancelAttempt
+_MUST_PRECEDE_START = of.GrantLease | of.RevokeLease | of.ResumeAttempt | of.CancelAttempt
 
 
 class EarlyStarts:
@@ -36,19 +36,19 @@ class EarlyStarts:
     def wait(self, actions: Sequence[of.Action]) -> None:
         """Blocks early starts that would overtake ``actions``, whose records are being written."""
         for action in actions:
-            self._look_at(action)
+            self._block_dependents(action)
 
-    def go_on(self) -> None:
+    def mark_durable(self) -> None:
         """Unblocks all jobs and workers, now that the pending records are durable."""
         self._jobs.clear()
         self._workers.clear()
 
-    def _look_at(self, action: of.Action) -> None:
+    def _block_dependents(self, action: of.Action) -> None:
         """Blocks early starts for the job or worker of a pending action, if starts must not overtake it."""
         if isinstance(action, of.AppendJournal):
             if isinstance(action.record, JobAdmitted):
                 self._jobs.add(action.record.job)
-        elif isinstance(action, _SAID_BEFORE):
+        elif isinstance(action, _MUST_PRECEDE_START):
             self._workers.add(action.worker)
 
     def pick(self, actions: Sequence[of.Action]) -> tuple[list[of.StartAttempt], list[of.Action]]:
@@ -56,14 +56,14 @@ class EarlyStarts:
         early: list[of.StartAttempt] = []
         deferred: list[of.Action] = []
         for action in actions:
-            if isinstance(action, of.StartAttempt) and self._is_free(action):
+            if isinstance(action, of.StartAttempt) and self._can_start_early(action):
                 early.append(action)
             else:
-                self._look_at(action)
+                self._block_dependents(action)
                 deferred.append(action)
         return early, deferred
 
-    def _is_free(self, start: of.StartAttempt) -> bool:
+    def _can_start_early(self, start: of.StartAttempt) -> bool:
         """Whether an attempt depends on no pending journal record and would overtake no pending message."""
         is_unblocked = start.worker not in self._workers and start.attempt.job not in self._jobs
         return is_unblocked and not (start.inputs_total or start.skip or start.is_check)

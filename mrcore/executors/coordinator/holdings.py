@@ -54,7 +54,7 @@ class Holdings:
         workers = self._files.get(name.partition(".")[0], {}).get(name, ())
         return [worker for worker in workers if worker != holder]
 
-    def begin_anew(self, worker: str) -> None:
+    def reset_worker(self, worker: str) -> None:
         """Drops all entries of a worker, which lists its files again after registering."""
         for holders in self._holders.values():
             holders.pop(worker, None)

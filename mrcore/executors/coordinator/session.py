@@ -106,7 +106,7 @@ class Session:
             if not isinstance(message, UnknownMessage):
                 yield message
 
-    def check_patience(self, now_ns: int) -> None:
+    def check_handshake_timeout(self, now_ns: int) -> None:
         """Checks that an unfinished handshake has not passed its deadline.
 
         Raises:

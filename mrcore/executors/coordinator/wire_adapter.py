@@ -89,14 +89,14 @@ def event_of(message: wire.FromWorker, worker: str) -> events.Event | None:
         case wire.AttemptNoted() | AskPiece() | InputsFound() | PartsHeld() | PartGone():
             return None  # the coordinator's observer handles these
         case wire.AttemptFinished():
-            return _finish(message, worker)
+            return _finished_event(message, worker)
         case wire.AttemptFailed():
             return events.AttemptFailed(
                 worker,
                 message.generation,
                 message.attempt,
                 message.failure,
-                _text(message),
+                _failure_text(message),
                 record_name(message.record),
                 message.is_local_fault,
             )
@@ -173,7 +173,7 @@ def _progress(running: Sequence[fields.RunningAttempt]) -> tuple[tuple[AttemptId
     return tuple([(entry.attempt, entry.progress_bytes) for entry in running])
 
 
-def _finish(message: wire.AttemptFinished, worker: str) -> events.AttemptFinished:
+def _finished_event(message: wire.AttemptFinished, worker: str) -> events.AttemptFinished:
     """Converts an ``AttemptFinished`` message into an event, checking that the output is named after the attempt."""
     attempt = message.attempt
     if message.output != str(attempt):
@@ -192,6 +192,6 @@ def _finish(message: wire.AttemptFinished, worker: str) -> events.AttemptFinishe
     )
 
 
-def _text(message: wire.AttemptFailed) -> str:
+def _failure_text(message: wire.AttemptFailed) -> str:
     """Returns a failure's message followed by the user function's traceback, or else the full traceback."""
     return "\n".join([part for part in (message.text, message.user_traceback or message.traceback) if part])

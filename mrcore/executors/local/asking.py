@@ -32,8 +32,8 @@ if TYPE_CHECKING:
 QUESTION_BYTES = 64 << 10
 """The maximum size of an encoded request. The sending thread must not block, and this much fits in a socket buffer."""
 # How often a thread that waits for an answer checks that the event loop is still alive.
-_LOOK_S = 1.0
-_LATER = (
+_LIVENESS_POLL_S = 1.0
+_DRIVER_MODULES = (
     "plan.tables", "dataflow.dataset", "runtime.driver", "stages.aggregate.driver", "executors.local.executor",
     "plan.physical.lower", "runtime.sinks.places", "runtime.progress.history_writer", "storage.job_history.history",
     "engine.aggregates.column_aggregates", "plan.rewrite.predicate_pushdown", "plan.rewrite.projection_pushdown",
@@ -58,7 +58,7 @@ def find_columns(
         with contextlib.suppress(NeedsArrow):
             return find_table_columns(inputs, functools.partial(open_footer, form=form), stated)
     is_small = sum(source.size or 0 for source in inputs) <= SMALL_INPUT
-    if has_workers and not is_small and _may_ask() and not any(source.copy for source in inputs):
+    if has_workers and not is_small and _should_delegate() and not any(source.copy for source in inputs):
         from mrcore.executors.questions import Question
 
         files = tuple([(source.path, source.size, source.state) for source in inputs])
@@ -75,7 +75,7 @@ def find_splitters(request: RowKeys) -> tuple[bytes, ...]:
     :func:`mrcore.engine.rows.row_sampling.plan_row_splitters`.
     """
     is_local = not any(is_url(file[0]) for file in request.files)
-    if isinstance(request.rows.form, Columnar) and is_local and _may_ask() and not _is_native(request):
+    if isinstance(request.rows.form, Columnar) and is_local and _should_delegate() and not _is_native(request):
         from mrcore.executors.questions import Question
 
         answer = _ask(Question(keys=msgspec.msgpack.encode(request)), may_start=False)
@@ -101,7 +101,7 @@ def _is_native(request: RowKeys) -> bool:
         return not isinstance(leaves_of(open_footer(fd, path, request.rows.form), columns), str)
 
 
-def _may_ask() -> bool:
+def _should_delegate() -> bool:
     """Whether to leave pyarrow work to a worker: this process has not imported pyarrow and is not a worker."""
     if "pyarrow" in sys.modules:
         return False
@@ -136,13 +136,13 @@ def _ask(question: Question, *, may_start: bool) -> Answer | None:
     pool.loop.soon(lambda: pool.ask(question, answers.put, may_start=may_start))
     # Use the worker's start-up time to import modules that the job will need.
     with PausedGC():
-        for name in _LATER if may_start else ():
+        for name in _DRIVER_MODULES if may_start else ():
             if not answers.empty():
                 break
             importlib.import_module(f"mrcore.{name}")
     while pool.loop.is_alive:
         try:
-            payload = answers.get(timeout=_LOOK_S)
+            payload = answers.get(timeout=_LIVENESS_POLL_S)
         except queue.Empty:
             continue
         return decode_answer(payload) if payload else None

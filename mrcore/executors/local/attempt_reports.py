@@ -36,7 +36,7 @@ class AttemptReports:
         self._shown = shown
         self._running: dict[AttemptId, str] = {}  # the worker of each attempt whose start was reported
         # The final message of each attempt and its timestamp, kept until the attempt's end is reported.
-        self._said: dict[AttemptId, tuple[AttemptFailed | AttemptFinished, int]] = {}
+        self._final_messages: dict[AttemptId, tuple[AttemptFailed | AttemptFinished, int]] = {}
 
     def begin(self, attempt: AttemptId, worker: str, stamp: int = 0, *, is_speculative: bool) -> None:
         """Reports that an attempt was assigned to a worker. ``stamp`` is a remote coordinator's timestamp, or 0."""
@@ -56,19 +56,21 @@ class AttemptReports:
             was_stopped: whether the attempt had been cancelled.
         """
         attempt = message.attempt
-        self._said[attempt] = message, stamp
+        self._final_messages[attempt] = message, stamp
         if isinstance(message, AttemptFailed):
-            self._say_end(attempt, "cancelled" if was_stopped else "failed", "" if was_stopped else message.text)
+            self._emit_attempt_ended(
+                attempt, "cancelled" if was_stopped else "failed", "" if was_stopped else message.text
+            )
             self.count(attempt, 0)
             if not was_stopped and (tasks := self._steps.get(attempt.job)) is not None:
                 tasks.fail(attempt, message)
         elif was_stopped:
-            self._say_end(attempt, "discarded")
+            self._emit_attempt_ended(attempt, "discarded")
             self.count(attempt, 0)
 
-    def set_aside(self, attempt: AttemptId) -> None:
+    def discard_unverified(self, attempt: AttemptId) -> None:
         """Reports a finished attempt as discarded, because other workers still have to confirm its result."""
-        self._say_end(attempt, "discarded")
+        self._emit_attempt_ended(attempt, "discarded")
         self.count(attempt, 0)
 
     def commit(self, record: AttemptCommitted) -> None:
@@ -76,7 +78,7 @@ class AttemptReports:
         if (tasks := self._steps.get(record.job)) is not None:
             result = tasks.commit(record)
             tasks.count_done(record.id, result)
-            self._say_end(record.id, "committed", numbers=numbers_of(result))
+            self._emit_attempt_ended(record.id, "committed", numbers=numbers_of(result))
 
     def lose(
         self, worker: str, attempts: Sequence[AttemptId], how: str, record: tuple[bytes, int] | None, *, wanted: bool
@@ -92,18 +94,18 @@ class AttemptReports:
         for step in self._steps.values():
             step.how_lost = how
         for attempt in attempts:
-            self._say_end(attempt, "cancelled" if wanted else "lost", "" if wanted else how)
+            self._emit_attempt_ended(attempt, "cancelled" if wanted else "lost", "" if wanted else how)
             if record is not None and (tasks := self._steps.get(attempt.job)) is not None:
-                tasks.die(attempt, record)
+                tasks.record_death(attempt, record)
             self.count(attempt, 0)
 
     def replace(self, attempt: AttemptId, stamp: int = 0) -> None:
         """Reports an attempt as lost because its task is being rerun, unless its end was already reported."""
         if attempt in self._running:
-            self._say_end(attempt, "lost", "its worker is gone", stamp=stamp)
+            self._emit_attempt_ended(attempt, "lost", "its worker is gone", stamp=stamp)
             self.count(attempt, 0)
 
-    def _say_end(
+    def _emit_attempt_ended(
         self,
         attempt: AttemptId,
         outcome: str,
@@ -116,7 +118,7 @@ class AttemptReports:
         An attempt that is not known to be running is reported only if it was committed.
         """
         worker = self._running.pop(attempt, None)
-        message, stamp = self._said.pop(attempt, (None, stamp))
+        message, stamp = self._final_messages.pop(attempt, (None, stamp))
         if worker is None and outcome != "committed":
             return
         fields = self._shown(attempt), worker or "", outcome, error, numbers or {}

@@ -87,4 +87,4 @@ def _await_start(process: WorkerProcess, timeout_s: float) -> WorkerLostError | 
     while process.is_alive() and time.monotonic() < deadline_s:  # killing it now would hide its exit status
         time.sleep(0.005)
     process.kill()
-    return WorkerLostError(f"worker processes exit during start-up: {process.how_it_ended()}")
+    return WorkerLostError(f"worker processes exit during start-up: {process.describe_exit()}")

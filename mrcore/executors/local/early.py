@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Node
     from mrcore.plan.options import Options
 
-_LOOKS_MAX = 100  # the input size is estimated from at most this many files
+_STAT_FILES_MAX = 100  # the input size is estimated from at most this many files
 
 
 def start_for_native(paths: Sequence[str | bytes], workers: int | None = None) -> None:
@@ -103,16 +103,16 @@ def start_for_functions(paths: Sequence[str | bytes], workers: int | None) -> No
 
 
 def _size_of(paths: Sequence[str | bytes]) -> int:
-    """Returns the total size of the first ``_LOOKS_MAX`` paths.
+    """Returns the total size of the first ``_STAT_FILES_MAX`` paths.
 
     Returns 0 if any of them is a glob pattern, does not exist, or is a stream, which needs a dedicated worker.
     """
     try:
-        statuses = [os.stat(path) for path in paths[:_LOOKS_MAX] if path not in ("-", b"-")]
+        statuses = [os.stat(path) for path in paths[:_STAT_FILES_MAX] if path not in ("-", b"-")]
     except (OSError, ValueError):
         return 0
     files = [status for status in statuses if stat.S_ISREG(status.st_mode) or stat.S_ISDIR(status.st_mode)]
-    return sum(status.st_size for status in files) if len(files) == len(paths[:_LOOKS_MAX]) else 0
+    return sum(status.st_size for status in files) if len(files) == len(paths[:_STAT_FILES_MAX]) else 0
 
 
 def _start(size: int, workers: int | None, modules: tuple[str, ...]) -> None:

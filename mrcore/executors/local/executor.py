@@ -41,7 +41,7 @@ from mrcore.storage.filesystem.files import publish, writing
 from mrcore.storage.intermediate.workdir import temporary
 from mrcore.storage.journals.disk import RealDisk
 from mrcore.storage.journals.memory_disk import MemoryDisk
-from mrcore.storage.outputs.part_list import is_as_written
+from mrcore.storage.outputs.part_list import is_output_intact
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -184,7 +184,7 @@ class LocalExecutor:
                 if error[0] is not None and self._place.urls:
                     self._stop_attempts()
             finally:
-                self._leave(kill=error[0] is not None)
+                self._stop_job(kill=error[0] is not None)
         except Exception:
             if error[0] is None:  # otherwise the original error is more informative
                 raise
@@ -249,10 +249,10 @@ class LocalExecutor:
     def _has_lost_outputs(self, number: int, watcher: Watcher) -> bool:
         """Whether any output of the completed step ``number`` is missing or corrupt."""
         if (result := self._inline_outputs.get(number)) is not None:
-            return bool(result.check) and not is_as_written(result.output, result.bytes_out, int(result.check, 16))
+            return bool(result.check) and not is_output_intact(result.output, result.bytes_out, int(result.check, 16))
         tasks, outputs = self._open_step(number, self._steps[number], watcher)
         self._end(tasks)
-        return bool(self._lost(outputs))
+        return bool(self._find_lost_outputs(outputs))
 
     def _recompute(self, number: int, watcher: Watcher) -> None:
         """Reruns the tasks of a step whose outputs are lost, recursively repairing their own inputs if necessary."""
@@ -272,7 +272,7 @@ class LocalExecutor:
         tasks, outputs = self._open_step(number, step, watcher)
         ledger = self._open().coordinator.scheduler.ledger
         is_done = tasks.is_done(ledger)
-        lost = self._lost(outputs) if step.is_read or not is_done else []
+        lost = self._find_lost_outputs(outputs) if step.is_read or not is_done else []
         watcher.say(StageBegan(step.name, tasks.name, 0, len(step.tasks), tasks.done(ledger, 0)))
         if step.merge is not None:
             watcher.say(StageBegan(step.merge.name, tasks.name, 1, step.merge.tasks, tasks.done(ledger, 1)))
@@ -280,7 +280,7 @@ class LocalExecutor:
         stages = self._stages(step)
         options = self._options(tasks)
         processes = self._processes(step)
-        process_environment = ProcessEnvironment(self._variables, _places(step))
+        process_environment = ProcessEnvironment(self._variables, _user_module_paths(step))
         self._call(lambda job: job.begin(tasks, lost, stages, options, self._listener, processes, process_environment))
         remaining = len(step.tasks) + (step.merge.tasks if step.merge is not None else 0)
         if is_done and not lost:  # nothing reruns, and the journal may lack some map results
@@ -299,7 +299,7 @@ class LocalExecutor:
             raise
         self._skipped[number] = ledger.jobs[tasks.name].skipped  # later steps may skip only what is left of the limit
         self._end(tasks)
-        self._outputs.remove(tasks.inputs_left())
+        self._outputs.remove(tasks.shuffle_files())
 
     def _run_inline(self, number: int, step: Step, watcher: Watcher) -> Iterator[tuple[int, TaskResult]]:
         """Runs a step that has one task per phase in this process, bypassing the journal."""
@@ -410,7 +410,9 @@ class LocalExecutor:
             speculate=retries.speculate and not tasks.is_stream,  # a stream can be read only once
         )
 
-    def _lost(self, outputs: Sequence[tuple[AttemptId, bytes, int, int]]) -> list[tuple[AttemptId, LossReason]]:
+    def _find_lost_outputs(
+        self, outputs: Sequence[tuple[AttemptId, bytes, int, int]]
+    ) -> list[tuple[AttemptId, LossReason]]:
         """Verifies outputs against their size and checksum, and returns those that are missing or corrupt."""
         lost = []
         for attempt, path, size, checksum in outputs:
@@ -419,11 +421,11 @@ class LocalExecutor:
             if not os.path.lexists(path):
                 # An interrupted job commit may have moved the file to its destination. If so, move it back.
                 moved_path = self._place.adopt(attempt.job, attempt.task)
-                if moved_path is not None and is_as_written(moved_path, size, checksum):
+                if moved_path is not None and is_output_intact(moved_path, size, checksum):
                     publish(moved_path, path)
             if not os.path.lexists(path):
                 lost.append((attempt, LossReason.MISSING))
-            elif not is_as_written(path, size, checksum):
+            elif not is_output_intact(path, size, checksum):
                 lost.append((attempt, LossReason.CORRUPT))
         return lost
 
@@ -436,7 +438,7 @@ class LocalExecutor:
         while time.monotonic() < deadline and self._call(lambda job: job.runs_attempts):
             time.sleep(0.01)
 
-    def _leave(self, *, kill: bool) -> None:
+    def _stop_job(self, *, kill: bool) -> None:
         """Stops the job, and waits until its workers are killed or returned to the pool."""
         job = self._job
         if job is None:
@@ -484,6 +486,6 @@ def _bytes_of(spec: TaskSpec) -> int:
     return sum(max(0, span.stop - span.start) for span in spec.spans)
 
 
-def _places(step: Step) -> tuple[bytes, ...] | None:
+def _user_module_paths(step: Step) -> tuple[bytes, ...] | None:
     """Returns the paths from which a step loads user modules, or None if it calls no user function."""
     return next((spec.code.places for spec in step.tasks if spec.code is not None), None) or None

@@ -115,7 +115,7 @@ class LocalJob(Observer):
             )
             self._settings = settings
         self.coordinator.flush(now_ns)
-        self._journal = journal_writer(pool.loop, self.coordinator.write, self._go_on) if durable else None
+        self._journal = journal_writer(pool.loop, self.coordinator.write, self._on_batch_written) if durable else None
 
     # ---- steps --------------------------------------------------------------------------------
 
@@ -148,7 +148,7 @@ class LocalJob(Observer):
         for attempt, reason in lost:
             self.coordinator.report_lost(attempt, reason, now_ns)
         self.coordinator.submit(tasks.name, stages, options, b"", now_ns)
-        tasks.tell_known(self._ledger)
+        tasks.deliver_committed(self._ledger)
         if tasks.is_done(self._ledger):
             return
         self._cancel_later(tasks.name, now_ns)
@@ -157,7 +157,7 @@ class LocalJob(Observer):
                 self._pool, self._settings, self._disk, self.coordinator, listener, self._guarded, self
             )
             self._pool.loop.add(self)
-        self._supply.want(environment, processes, fresh=tasks.is_stream)
+        self._supply.set_requirements(environment, processes, fresh=tasks.is_stream)
         self._guarded(self._supply.start_missing)
 
     def _cancel_later(self, step: str, now_ns: int) -> None:
@@ -186,7 +186,7 @@ class LocalJob(Observer):
         if give_up:
             self.coordinator.cancel(tasks.name, time.monotonic_ns())
         self._steps.pop(tasks.name, None)
-        tasks.let_go()
+        tasks.release_specs()
 
     # ---- coordinator callbacks: see mrcore.executors.coordinator.dispatch.Jobs ----------------
 
@@ -204,7 +204,7 @@ class LocalJob(Observer):
         if tasks is None or tasks.has_file(attempt):
             self._outputs.publish(attempt, again=tasks is None)
         if tasks is not None:
-            tasks.tell(attempt.stage, attempt.task)
+            tasks.deliver_result(attempt.stage, attempt.task)
 
     def discard_output(self, attempt: AttemptId) -> None:
         """Removes an attempt's file."""
@@ -228,7 +228,7 @@ class LocalJob(Observer):
         slot = supply.workers.get(worker) if supply is not None else None
         if supply is None or slot is None:
             return
-        slot.heard_ns = now_ns
+        slot.last_message_ns = now_ns
         match message:
             case wire.Register():
                 supply.registered()
@@ -318,7 +318,7 @@ class LocalJob(Observer):
     def timeout_s(self) -> float:
         """Seconds until the next tick or the next task retry is due."""
         due_s = TICK_S if self._is_over else min(TICK_S, max(0.001, self._next_tick - time.monotonic()))
-        return min(due_s, self.coordinator.scheduler.quiet_s(time.monotonic_ns(), TICK_S))
+        return min(due_s, self.coordinator.scheduler.next_retry_delay_s(time.monotonic_ns(), TICK_S))
 
     def work(self, now_ns: int) -> None:
         """Runs this job's share of one event loop iteration, and delivers the errors of failed steps."""
@@ -334,7 +334,7 @@ class LocalJob(Observer):
         if error is None:
             return
         for tasks in self._steps.values():
-            tasks.inbox.put(("failed", _defect(error)))
+            tasks.inbox.put(("failed", _internal_error(error)))
 
     def _work(self, now_ns: int) -> None:
         """Runs the periodic checks or task retries that are due, then flushes the coordinator's actions."""
@@ -342,31 +342,31 @@ class LocalJob(Observer):
         now = time.monotonic()
         if now >= self._next_tick:
             self._next_tick = now + TICK_S
-            self._supply.look_after(now_ns)
+            self._supply.check_workers(now_ns)
             self.coordinator.tick(now_ns)
             self._settings.record.tick()
             if self._settings.record.cancel_wanted():
                 raise JobCancelledError("cancelled: by mrcore jobs cancel")
-        elif not self.coordinator.scheduler.quiet_s(now_ns, TICK_S):
+        elif not self.coordinator.scheduler.next_retry_delay_s(now_ns, TICK_S):
             self.coordinator.tick(now_ns)
         self._flush(now_ns)
 
     def _flush(self, now_ns: int) -> None:
         """Writes pending records and executes the actions that are ready.
 
-        A durable journal is written on a separate thread, and :meth:`_go_on` then executes the batch.
+        A durable journal is written on a separate thread, and :meth:`_on_batch_written` then executes the batch.
         """
         if self._journal is None:
             self.coordinator.flush(now_ns)
             return
-        self.coordinator.hasten(now_ns)
+        self.coordinator.start_early_attempts(now_ns)
         while not self._journal.is_writing and (batch := self.coordinator.take()) is not None:
             if batch.records:
                 self._journal.write(batch)
             else:
                 self.coordinator.carry_out(batch, now_ns)
 
-    def _go_on(self, batch: Batch, error: Exception | None) -> None:
+    def _on_batch_written(self, batch: Batch, error: Exception | None) -> None:
         """Executes a batch that the journal thread has written, or fails the job if the write failed."""
 
         def work() -> None:
@@ -387,7 +387,7 @@ class LocalJob(Observer):
         except MrcoreError as exception:
             error = exception
         except Exception as exception:  # a bug in mrcore
-            error = _defect(exception)
+            error = _internal_error(exception)
         self._is_over = True
         for tasks in self._steps.values():
             tasks.error = tasks.error or error
@@ -400,7 +400,7 @@ def _number_of(step: str) -> int:
     return -1 if parsed_name is None else parsed_name[0]
 
 
-def _defect(error: BaseException) -> MrcoreError:
+def _internal_error(error: BaseException) -> MrcoreError:
     """Wraps an unexpected exception and its traceback in an internal MrcoreError."""
     import traceback
 

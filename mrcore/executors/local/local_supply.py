@@ -42,7 +42,7 @@ STOP_S = 2.0
 """Seconds within which a cancelled attempt must stop. After that, its process is killed."""
 BREAK_S = 1.0
 """Seconds within which a process must exit once its connection has closed. After that, it is killed."""
-LONG_S = 3.0
+SLOW_RECORD_S = 3.0
 """Seconds that a user function may spend on one record before the watcher is notified."""
 # After this long without a message, the lease of a running process is renewed on its behalf.
 _SILENT_NS = 2_000_000_000
@@ -105,7 +105,7 @@ class LocalSupply:
         owner: SupplyOwner,
     ) -> None:
         self.workers: dict[str, WorkerSlot] = {}
-        self._silent_ends = 0  # consecutive new processes that exited before registering
+        self._failed_starts = 0  # consecutive new processes that exited before registering
         self._pool = pool
         self._settings = settings
         self._disk = disk
@@ -116,7 +116,7 @@ class LocalSupply:
         self._environment: ProcessEnvironment | None = None
         self._target = 0
         self._is_fresh = False
-        self._how_lost = ""
+        self._last_exit_reason = ""
         self._by_session: dict[Session, WorkerSlot] = {}
         self._connections: dict[LocalConnection, None] = {}  # includes unauthenticated connections
         self._numbers = 0
@@ -130,7 +130,7 @@ class LocalSupply:
 
     # ---- processes ----------------------------------------------------------------------------
 
-    def want(self, environment: ProcessEnvironment, processes: int, *, fresh: bool) -> None:
+    def set_requirements(self, environment: ProcessEnvironment, processes: int, *, fresh: bool) -> None:
         """Sets the next step's requirements for processes, and releases the processes that do not meet them.
 
         Args:
@@ -143,9 +143,9 @@ class LocalSupply:
             # A step without user functions can run in any of the job's processes.
             required = environment._replace(places=environment.places or previous.places)
             if (fresh and not self._is_fresh) or not previous.matches(required):
-                self._give_back(list(self.workers.values()))
+                self._release_workers(list(self.workers.values()))
         if environment.places is not None:
-            self._give_back([slot for slot in self.workers.values() if slot.process.refuses_user_code])
+            self._release_workers([slot for slot in self.workers.values() if slot.process.refuses_user_code])
         if previous is None or environment.places is not None:
             self._environment = environment
         self._is_fresh |= fresh
@@ -159,8 +159,8 @@ class LocalSupply:
             MrcoreError: the system cannot create another process.
         """
         while len(self.workers) < self._target and not self._closed:
-            if self._silent_ends >= STARTS_MAX:
-                raise WorkerLostError(f"worker processes exit during start-up: {self._how_lost}")
+            if self._failed_starts >= STARTS_MAX:
+                raise WorkerLostError(f"worker processes exit during start-up: {self._last_exit_reason}")
             assert self._environment is not None
             try:
                 process = self._pool.take(self._environment, fresh=self._is_fresh)
@@ -201,15 +201,15 @@ class LocalSupply:
 
     def _watch_process(self, slot: WorkerSlot) -> None:
         """Watches a process's control socket and pidfd in order to detect its exit."""
-        self._watch(slot.process.control.fileno(), lambda: self._hear(slot))
+        self._watch(slot.process.control.fileno(), lambda: self._on_control_readable(slot))
         if slot.process.pidfd >= 0:
-            self._watch(slot.process.pidfd, lambda: self._notice_end(slot))
+            self._watch(slot.process.pidfd, lambda: self._replace_if_exited(slot))
 
     def registered(self) -> None:
         """Resets the count of failed starts, because a process has registered."""
-        self._silent_ends = 0
+        self._failed_starts = 0
 
-    def look_after(self, now_ns: int) -> None:
+    def check_workers(self, now_ns: int) -> None:
         """Replaces dead, stuck and suspended processes, and renews the leases of silent ones that are running.
 
         Call this several times a second.
@@ -228,8 +228,8 @@ class LocalSupply:
                 self._end_broken(slot)
             elif any(now > deadline for deadline in slot.stops.values()) or self._is_lost(slot):
                 self.kill(slot)
-            elif now_ns - slot.heard_ns > _SILENT_NS and not slot.process.is_stopped():
-                slot.heard_ns = now_ns
+            elif now_ns - slot.last_message_ns > _SILENT_NS and not slot.process.is_stopped():
+                slot.last_message_ns = now_ns
                 self._coordinator.keep_alive(slot.session, list(slot.attempts), now_ns)
         self.start_missing()
 
@@ -244,17 +244,17 @@ class LocalSupply:
         if record is None or record != slot.record:
             slot.record = record
             slot.record_since = now
-            if slot.told_s:
-                slot.told_s = 0
+            if slot.reported_record_s:
+                slot.reported_record_s = 0
                 self._settings.watcher.say(RecordAtWork(slot.name, b"", 0, 0.0))
-        elif (seconds := now - slot.record_since) >= max(LONG_S, slot.told_s + 1):
-            slot.told_s = int(seconds)
+        elif (seconds := now - slot.record_since) >= max(SLOW_RECORD_S, slot.reported_record_s + 1):
+            slot.reported_record_s = int(seconds)
             self._settings.watcher.say(RecordAtWork(slot.name, *record, seconds))
 
     def _is_lost(self, slot: WorkerSlot) -> bool:
         return self._coordinator.is_lost(slot.name)
 
-    def _hear(self, slot: WorkerSlot) -> None:
+    def _on_control_readable(self, slot: WorkerSlot) -> None:
         """Drains a worker's control socket of idle notifications. At end of file, checks whether it has exited."""
         try:
             data = slot.process.control.recv(64)
@@ -264,9 +264,9 @@ class LocalSupply:
             data = b""
         if not data:
             self._pool.loop.watch(slot.process.control.fileno(), 0)
-            self._notice_end(slot)
+            self._replace_if_exited(slot)
 
-    def _notice_end(self, slot: WorkerSlot) -> None:
+    def _replace_if_exited(self, slot: WorkerSlot) -> None:
         """Reaps and replaces a worker if its process has exited."""
         if not slot.process.is_alive():
             self._reap(slot)
@@ -277,13 +277,13 @@ class LocalSupply:
         if self.workers.get(slot.name) is not slot:
             return
         if slot.connection is not None:
-            self._take_all(slot.connection, slot.session)
+            self._drain_connection(slot.connection, slot.session)
         process = slot.process
-        self._how_lost = f"a worker process ended: pid {process.pid}, {process.how_it_ended()}"
+        self._last_exit_reason = f"a worker process ended: pid {process.pid}, {process.describe_exit()}"
         has_registered = slot.session is not None and slot.session.generation
         if not has_registered and process.jobs == 1:  # a reused process may exit because a module was edited
-            self._silent_ends += 1
-        self._leave(slot, process.record())
+            self._failed_starts += 1
+        self._remove_worker(slot, process.record())
 
     def refuse(self, worker: str) -> None:
         """Kills a worker that violated the protocol, because a user function read or wrote its socket."""
@@ -298,27 +298,27 @@ class LocalSupply:
         they had crashed the process.
         """
         record = slot.process.record()
-        self._how_lost = (
+        self._last_exit_reason = (
             f"a worker's connection broke: pid {slot.process.pid}: a user function used or closed a file descriptor "
             "that belongs to mrcore"
         )
         slot.process.kill()
-        self._leave(slot, record)
+        self._remove_worker(slot, record)
 
     def kill(self, slot: WorkerSlot) -> None:
         """Kills an unresponsive or unneeded process and removes it from the job."""
-        self._how_lost = f"a worker process was killed: pid {slot.process.pid}, it did not respond"
+        self._last_exit_reason = f"a worker process was killed: pid {slot.process.pid}, it did not respond"
         slot.process.kill()
-        self._leave(slot, None)
+        self._remove_worker(slot, None)
 
-    def _leave(self, slot: WorkerSlot, record: tuple[bytes, int] | None) -> None:
+    def _remove_worker(self, slot: WorkerSlot, record: tuple[bytes, int] | None) -> None:
         """Reports a dead worker to the owner and the coordinator, and frees its connection and disk budget slot.
 
         ``record`` is the file and offset of the input record that it was processing, if any.
         """
         del self.workers[slot.name]
         self._unwatch(slot)
-        exit_reason = self._how_lost
+        exit_reason = self._last_exit_reason
         self._owner.worker_ended(slot.name, list(slot.attempts), exit_reason, record, wanted=self._closed)
         if slot.session is not None:
             self._by_session.pop(slot.session, None)
@@ -337,7 +337,7 @@ class LocalSupply:
         if slot.process.pidfd >= 0:
             self._pool.loop.watch(slot.process.pidfd, 0)
 
-    def _give_back(self, slots: Sequence[WorkerSlot]) -> None:
+    def _release_workers(self, slots: Sequence[WorkerSlot]) -> None:
         """Removes workers from the job. Idle ones return to the pool, and the others are killed."""
         for slot in slots:
             if slot.attempts or slot.session is None:
@@ -347,9 +347,9 @@ class LocalSupply:
             self._unwatch(slot)
             self._by_session.pop(slot.session, None)
             self._coordinator.close(slot.session, time.monotonic_ns())
-            self._release(slot)
+            self._return_to_pool(slot)
 
-    def _release(self, slot: WorkerSlot) -> None:
+    def _return_to_pool(self, slot: WorkerSlot) -> None:
         assert self._environment is not None
         self._pool.give(slot.process, self._environment, reusable=not self._is_fresh)
 
@@ -380,7 +380,7 @@ class LocalSupply:
             self._connections.clear()
             for slot in list(self.workers.values()):
                 self._unwatch(slot)
-                self._release(slot)
+                self._return_to_pool(slot)
             self.workers.clear()
 
     # ---- connections ----------------------------------------------------------------------------
@@ -409,33 +409,33 @@ class LocalSupply:
         self._pool.loop.watch(
             connection.fd,
             select.POLLIN,
-            lambda mask: self._guarded(lambda: self._stir(mask, connection, session)),
+            lambda mask: self._guarded(lambda: self._on_connection_ready(mask, connection, session)),
         )
 
-    def _stir(self, mask: int, connection: LocalConnection, session: Session) -> None:
+    def _on_connection_ready(self, mask: int, connection: LocalConnection, session: Session) -> None:
         """Sends queued bytes and receives new ones, according to the poll events in ``mask``."""
         if mask & select.POLLOUT:
-            connection.go_on()
+            connection.on_writable()
         if mask & ~select.POLLOUT:
-            self._take_all(connection, session)
+            self._drain_connection(connection, session)
 
-    def _take_all(self, connection: LocalConnection, session: Session | None) -> None:
+    def _drain_connection(self, connection: LocalConnection, session: Session | None) -> None:
         """Passes all readable bytes to the coordinator, and links a newly authenticated session to its worker."""
         while session is not None and session.open and not self._closed:
             data = connection.receive()
             if data is None:
                 return
             if not data:
-                self._end(connection, session)
+                self._on_connection_closed(connection, session)
                 return
             self._coordinator.receive(session, data, time.monotonic_ns())
             if session not in self._by_session and (slot := self.workers.get(session.worker)) is not None:
                 self._by_session[session] = slot
                 slot.session = session
                 slot.connection = connection
-                slot.heard_ns = time.monotonic_ns()
+                slot.last_message_ns = time.monotonic_ns()
 
-    def _end(self, connection: LocalConnection, session: Session) -> None:
+    def _on_connection_closed(self, connection: LocalConnection, session: Session) -> None:
         """Handles end of file on a connection. Its worker, if any, must then exit within :data:`BREAK_S`."""
         self._pool.loop.watch(connection.fd, 0)
         slot = self._by_session.get(session)

@@ -71,7 +71,7 @@ def _fits(process: WorkerProcess, actual: ProcessEnvironment, wanted: ProcessEnv
     return actual.matches(wanted) and (wanted.places is None or not process.refuses_user_code)
 
 
-class _Asked(NamedTuple):
+class _PendingQuestion(NamedTuple):
     """A question that a process has not answered yet, with the channels for the clones that it still has to create.
 
     ``answered`` is the callback for the answer. It is None if the request is only for preloading or clones.
@@ -99,7 +99,7 @@ class WorkerPool:
         self.loop = loop
         self.has_served_job = False
         self._idle: list[_Idle] = []
-        self._asked: dict[WorkerProcess, _Asked] = {}
+        self._pending_questions: dict[WorkerProcess, _PendingQuestion] = {}
         self._template: _Idle | None = None
         self._clones: list[WorkerProcess] = []  # the template's clones; it is kept while any of them is alive
         loop.soon(lambda: loop.add(self))
@@ -132,12 +132,12 @@ class WorkerPool:
         self._await_template(wanted)
         missing = processes - sum(idle.fits(wanted) for idle in self._idle)
         # Also count the clones that are already requested, and their creators, except the template.
-        for busy_process, pending in self._asked.items():
+        for busy_process, pending in self._pending_questions.items():
             if _fits(busy_process, pending.environment, wanted):
                 missing -= len(pending.channels) + (not self._is_template(busy_process))
         if missing <= 0:
             return
-        process = self._free_template(wanted)
+        process = self._available_template(wanted)
         if process is None:
             process = self._take_idle(lambda idle: idle.fits(wanted) and idle.environment.places is None)
         if process is None:
@@ -155,12 +155,14 @@ class WorkerPool:
         from mrcore.executors.questions import Question
 
         wanted = ProcessEnvironment(environment(), None)
-        if (template := self._free_template(wanted)) is not None:
+        if (template := self._available_template(wanted)) is not None:
             self._ask(template, wanted, 0, Question(modules=modules))
 
     def _await_template(self, wanted: ProcessEnvironment) -> None:
         """Waits for the template to finish preloading modules, if it is doing so."""
-        if any(self._is_template(process) and not pending.channels for process, pending in self._asked.items()):
+        if any(
+            self._is_template(process) and not pending.channels for process, pending in self._pending_questions.items()
+        ):
             self._await_clones(wanted)
 
     def ask(self, question: Question, answered: Callable[[bytes], None], *, may_start: bool) -> None:
@@ -176,7 +178,7 @@ class WorkerPool:
         process = self._take_idle(lambda idle: idle.fits(wanted))
         if process is None and question.starts_threads:  # threads would prevent the template from cloning itself
             process = self._clone_template(wanted, (PYARROW,))
-        process = process or self._free_template(wanted)
+        process = process or self._available_template(wanted)
         if process is None and may_start:
             with contextlib.suppress(OSError):
                 process = WorkerProcess()
@@ -189,14 +191,14 @@ class WorkerPool:
     def _is_template(self, process: WorkerProcess) -> bool:
         return self._template is not None and process is self._template.process
 
-    def _free_template(self, wanted: ProcessEnvironment) -> WorkerProcess | None:
+    def _available_template(self, wanted: ProcessEnvironment) -> WorkerProcess | None:
         """Returns the template if it matches ``wanted`` and is not busy. A dead or suspended template is closed."""
         template = self._template
-        if template is None or not template.fits(wanted) or template.process in self._asked:
+        if template is None or not template.fits(wanted) or template.process in self._pending_questions:
             return None
         if template.process.is_alive() and not template.process.is_stopped():
             return template.process
-        self._end(template.process)
+        self._close_process(template.process)
         return None
 
     def _take_idle(self, is_wanted: Callable[[_Idle], bool]) -> WorkerProcess | None:
@@ -206,10 +208,10 @@ class WorkerPool:
                 self._idle.remove(idle)
                 self._unwatch(idle.process)
                 return idle.process
-            self._end(idle.process)
+            self._close_process(idle.process)
         return None
 
-    def _end(self, process: WorkerProcess) -> None:
+    def _close_process(self, process: WorkerProcess) -> None:
         """Kills an idle process or the template, and removes it from the pool."""
         self._idle = [idle for idle in self._idle if idle.process is not process]
         if self._is_template(process):
@@ -230,17 +232,17 @@ class WorkerPool:
         from mrcore.executors.questions import CLONES_MAX, encode_question
 
         channels = _make_channels(min(clones, CLONES_MAX))
-        pending = _Asked(answered, channels, environment, FrameDecoder())
-        self._asked[process] = pending
-        self.loop.watch(process.control.fileno(), select.POLLIN, lambda mask: self._hear_answer(process, pending))
+        pending = _PendingQuestion(answered, channels, environment, FrameDecoder())
+        self._pending_questions[process] = pending
+        self.loop.watch(process.control.fileno(), select.POLLIN, lambda mask: self._receive_replies(process, pending))
         process.ask(encode_question(question, tuple([channel.mark for channel in channels])), channels)
 
-    def _hear_answer(self, process: WorkerProcess, pending: _Asked) -> None:
+    def _receive_replies(self, process: WorkerProcess, pending: _PendingQuestion) -> None:
         """Reads a process's replies to a question, and adds each reported clone to the pool.
 
         After the last reply or at end of file, returns the process to the pool or closes it, and delivers the answer.
         """
-        from mrcore.executors.questions import decode_clones, names_clones
+        from mrcore.executors.questions import decode_clones, is_clone_list
 
         try:
             data = process.control.recv(1 << 16)
@@ -251,7 +253,7 @@ class WorkerPool:
         answer = b""
         is_complete = not data
         for payload in pending.frames.feed(data):
-            if names_clones(payload):
+            if is_clone_list(payload):
                 pids = decode_clones(payload)
                 for pid in pids:
                     clone = WorkerProcess(clone=(pending.channels.pop(0), pid))
@@ -267,7 +269,7 @@ class WorkerPool:
                 is_complete = True
         if not is_complete:
             return
-        del self._asked[process]
+        del self._pending_questions[process]
         self._unwatch(process)
         # Cloning failed, so the template becomes an ordinary worker.
         if data and pending.channels and self._is_template(process):
@@ -278,13 +280,17 @@ class WorkerPool:
     def _await_clones(self, wanted: ProcessEnvironment) -> None:
         """Waits up to ``CLONES_S`` for requested clones that match ``wanted``, since spawning would take longer."""
         deadline = time.monotonic() + CLONES_S
-        for process, pending in list(self._asked.items()):
+        for process, pending in list(self._pending_questions.items()):
             poll = select.poll()
             poll.register(process.control.fileno(), select.POLLIN)
-            while pending.answered is None and _fits(process, pending.environment, wanted) and process in self._asked:
+            while (
+                pending.answered is None
+                and _fits(process, pending.environment, wanted)
+                and process in self._pending_questions
+            ):
                 if not poll.poll(max(0, int(1000 * (deadline - time.monotonic())))):
                     break
-                self._hear_answer(process, pending)
+                self._receive_replies(process, pending)
 
     def take(self, wanted: ProcessEnvironment, *, fresh: bool) -> WorkerProcess:
         """Returns an idle process, a clone of the template or a spawned process. With ``fresh``, it always spawns.
@@ -296,7 +302,7 @@ class WorkerPool:
             OSError: no process can be started.
         """
         for idle in [candidate for candidate in self._idle if candidate.environment.variables != wanted.variables]:
-            self._end(idle.process)
+            self._close_process(idle.process)
         process = None if fresh else self._take_idle(lambda candidate: candidate.fits(wanted))
         if process is None and not fresh:
             self._await_clones(wanted)
@@ -307,7 +313,7 @@ class WorkerPool:
         """Returns a new clone of the template, or None if no template is available or cloning fails."""
         from mrcore.executors.questions import Question
 
-        if (template := self._free_template(wanted)) is None:
+        if (template := self._available_template(wanted)) is None:
             return None
         self._ask(template, wanted, 1, Question(modules=modules))
         self._await_clones(wanted)
@@ -318,16 +324,16 @@ class WorkerPool:
     def give(self, process: WorkerProcess, process_environment: ProcessEnvironment, *, reusable: bool) -> None:
         """Takes back a process whose job has ended or is about to. Keeps it if it is reusable, and kills it if not."""
         if self.loop.is_closing or not reusable or not process.is_alive() or process.has_children():
-            self._end(process)
+            self._close_process(process)
             return
         idle = _Idle(process, process_environment, time.monotonic() + IDLE_S)
         if self._is_template(process):
             self._template = idle
         else:
             self._idle.append(idle)
-        self.loop.watch(process.control.fileno(), select.POLLIN, lambda mask: self._hear(process))
+        self.loop.watch(process.control.fileno(), select.POLLIN, lambda mask: self._on_idle_readable(process))
 
-    def _hear(self, process: WorkerProcess) -> None:
+    def _on_idle_readable(self, process: WorkerProcess) -> None:
         """Drains an idle process's control socket, and removes the process from the pool if it has died."""
         try:
             alive = bool(process.control.recv(64))
@@ -336,7 +342,7 @@ class WorkerPool:
         except OSError:
             alive = False
         if not alive:
-            self._end(process)
+            self._close_process(process)
 
     def _unwatch(self, process: WorkerProcess) -> None:
         if not process.is_closed:
@@ -345,7 +351,11 @@ class WorkerPool:
     def _unused(self) -> list[_Idle]:
         """Returns the processes that may expire: idle ones, and the template if it is idle and has no live clone."""
         template = self._template
-        if template is None or template.process in self._asked or not all(clone.is_closed for clone in self._clones):
+        if (
+            template is None
+            or template.process in self._pending_questions
+            or not all(clone.is_closed for clone in self._clones)
+        ):
             return self._idle
         return [*self._idle, template]
 
@@ -361,24 +371,24 @@ class WorkerPool:
         """Kills the processes whose idle timeout has expired."""
         now = time.monotonic()
         for idle in [candidate for candidate in self._unused() if candidate.until <= now]:
-            self._end(idle.process)
+            self._close_process(idle.process)
 
     def leave(self, error: BaseException | None) -> None:
         """Kills all processes of the pool when the event loop stops, including those busy with a question."""
-        if self._template is not None and self._template.process not in self._asked:
+        if self._template is not None and self._template.process not in self._pending_questions:
             self._idle.append(self._template)
         for idle in self._idle:  # signal them all before waiting, because large processes exit slowly
             idle.process.begin_kill()
         for idle in self._idle:
             idle.process.close()
         self._idle.clear()
-        for process, pending in list(self._asked.items()):
+        for process, pending in list(self._pending_questions.items()):
             process.kill()
             poll = select.poll()
             poll.register(process.control.fileno(), select.POLLIN)
-            while process in self._asked and poll.poll(_LAST_MS):  # unread replies may list clones to kill
-                self._hear_answer(process, pending)
-            if self._asked.pop(process, None) is not None:
+            while process in self._pending_questions and poll.poll(_LAST_MS):  # unread replies may list clones to kill
+                self._receive_replies(process, pending)
+            if self._pending_questions.pop(process, None) is not None:
                 process.close()
                 pending.end(process, b"")
 

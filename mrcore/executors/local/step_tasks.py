@@ -74,8 +74,8 @@ class StepTasks:
         self.last_answer: AttemptId | None = None
         self.inbox: queue.SimpleQueue[tuple[str, Any]] = queue.SimpleQueue()
         self._watcher = watcher
-        self._told: set[tuple[int, int]] = set()
-        self._merges: Sequence[TaskSpec] | None = None
+        self._delivered_tasks: set[tuple[int, int]] = set()
+        self._reduce_specs: Sequence[TaskSpec] | None = None
         self._streams_read: set[int] = set()  # stream-reading tasks that have already been started once
         self._consumed: dict[AttemptId, int] = {}  # the input bytes of each attempt reported to the watcher so far
 
@@ -96,18 +96,18 @@ class StepTasks:
         if stage == 0:
             spec = self.step.tasks[task]
             if _reads_stream(spec):
-                self._check_unread(task)
+                self._claim_stream(task)
         else:
-            if self._merges is None:
+            if self._reduce_specs is None:
                 assert self.step.merge is not None
-                self._merges = self.step.merge.specs([self.results[0, i] for i in range(len(self.step.tasks))])
-            spec = self._merges[task]
+                self._reduce_specs = self.step.merge.specs([self.results[0, i] for i in range(len(self.step.tasks))])
+            spec = self._reduce_specs[task]
         if sync_after_s is not None and (stage != self.final or self.step.is_interim):
             # Interim outputs are synced too, because the files that they were computed from are removed.
             spec = msgspec.structs.replace(spec, sync=True, sync_after_s=sync_after_s)
         return encode_spec(spec)
 
-    def _check_unread(self, task: int) -> None:
+    def _claim_stream(self, task: int) -> None:
         """Marks a stream-reading task as started. Raises an error on a retry, since a stream can be read only once."""
         if task in self._streams_read:
             for attempt, failure in reversed(self.failures.items()):
@@ -135,9 +135,9 @@ class StepTasks:
         if message.failure is not FailureClass.LOST_WORKER:
             _remember(self.failures, attempt, message)
         elif message.record is not None:  # a cluster machine reports that one of its processes died
-            self.die(attempt, (message.record.path, message.record.offset))
+            self.record_death(attempt, (message.record.path, message.record.offset))
 
-    def die(self, attempt: AttemptId, record: tuple[bytes, int]) -> None:
+    def record_death(self, attempt: AttemptId, record: tuple[bytes, int]) -> None:
         """Saves the file and offset of the record that an attempt was processing when its process died."""
         _remember(self.deaths, attempt, record)
 
@@ -146,18 +146,18 @@ class StepTasks:
         result = self._result(record.id, record.result, record.counters)
         self.results[record.stage, record.task] = result
         if record.stage != self.final:
-            self.tell(record.stage, record.task)
+            self.deliver_result(record.stage, record.task)
         return result
 
-    def tell(self, stage: int, task: int) -> None:
+    def deliver_result(self, stage: int, task: int) -> None:
         """Puts a task's result into the driver's inbox, unless it was already delivered."""
-        if (stage, task) not in self._told:
-            self._told.add((stage, task))
+        if (stage, task) not in self._delivered_tasks:
+            self._delivered_tasks.add((stage, task))
             self.inbox.put(("result", (stage, self.results[stage, task])))
 
-    def is_told(self, stage: int, task: int) -> bool:
+    def is_result_delivered(self, stage: int, task: int) -> bool:
         """Whether the result of a task was put into the inbox."""
-        return (stage, task) in self._told
+        return (stage, task) in self._delivered_tasks
 
     def count(self, attempt: AttemptId, total: int) -> None:
         """Updates the total input bytes that an attempt has consumed, and reports the change to the watcher."""
@@ -228,16 +228,16 @@ class StepTasks:
         stages = self._stages(ledger)
         return sum(number >= 0 for number in stages[stage].attempts) if stages else 0
 
-    def tell_known(self, ledger: Ledger) -> None:
+    def deliver_committed(self, ledger: Ledger) -> None:
         """Puts all committed results into the driver's inbox, and reports their input as consumed."""
         for stage, stage_ledger in enumerate(self._stages(ledger)):
             for task, number in enumerate(stage_ledger.attempts):
                 if number >= 0:
                     attempt = AttemptId(self.name, stage, task, number)
                     self.count(attempt, self.results[stage, task].bytes_in)
-                    self.tell(stage, task)
+                    self.deliver_result(stage, task)
 
-    def inputs_left(self) -> list[bytes]:
+    def shuffle_files(self) -> list[bytes]:
         """Returns the paths of the map outputs that the reduce phase reads. They are obsolete once it is done."""
         return [result.output for (stage, _), result in self.results.items() if stage != self.final]
 
@@ -245,10 +245,10 @@ class StepTasks:
         job = ledger.jobs.get(self.name)
         return [] if job is None else job.stages
 
-    def let_go(self) -> None:
+    def release_specs(self) -> None:
         """Drops the specs of a step that is over, so that its functions and their data can be freed."""
         self.step = self.step._replace(tasks=(), merge=None)
-        self._merges = None
+        self._reduce_specs = None
 
     # ---- errors -------------------------------------------------------------------------------
 
@@ -261,10 +261,10 @@ class StepTasks:
         if failure is not None:
             return error_of(failure.error, failure.text, failure.traceback, failure.user_traceback)
         if attempt == self.last_answer:  # the attempt finished, but its result failed verification
-            return UserCodeError(f"{self._shown(attempt)} {reason}")
-        return WorkerLostError(f"{reason}, while it ran {self._shown(attempt)}")
+            return UserCodeError(f"{self._describe_task(attempt)} {reason}")
+        return WorkerLostError(f"{reason}, while it ran {self._describe_task(attempt)}")
 
-    def _shown(self, attempt: AttemptId) -> str:
+    def _describe_task(self, attempt: AttemptId) -> str:
         """Describes an attempt's task and input position for an error message."""
         task = attempt.task
         spec = self.step.tasks[task] if attempt.stage == 0 and self.step.tasks else None

@@ -78,10 +78,10 @@ class WorkerSlot:
         self.session: Session | None = None
         self.connection: LocalConnection | None = None
         self.started = time.monotonic()
-        self.heard_ns = 0
+        self.last_message_ns = 0
         self.attempts: dict[AttemptId, None] = {}  # running attempts
         self.stops: dict[AttemptId, float] = {}  # the deadline by which each cancelled attempt must stop
         self.broken: float | None = None  # when its connection ended, if it did
         self.record: tuple[bytes, int] | None = None  # the input record being processed at the last check
         self.record_since = 0.0
-        self.told_s = 0  # seconds spent on that record, as last reported
+        self.reported_record_s = 0  # seconds spent on that record, as last reported

@@ -11,7 +11,7 @@ from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import (
     DECIMAL_DIGITS,
     arrow_type,
-    changed,
+    map_leaf_types,
     schema_of,
     type_of_array,
     without_views,
@@ -36,7 +36,7 @@ SIZE_BYTES = 4  # the size of an Arrow string offset
 Batch = Any  # pyarrow.RecordBatch; pyarrow ships no type annotations
 
 
-def is_as_stated(arrow: Any, array_type: Any, kind: str) -> bool:
+def is_readable_without_cast(arrow: Any, array_type: Any, kind: str) -> bool:
     """Whether native code can read an array of ``array_type`` as a column of type ``kind`` without a cast."""
     if kind in DECIMALS and arrow.types.is_decimal128(array_type):  # a lower precision has the same representation
         return bool(array_type.scale == DECIMALS.index(kind) and array_type.precision <= DECIMAL_DIGITS)
@@ -48,7 +48,7 @@ def is_as_stated(arrow: Any, array_type: Any, kind: str) -> bool:
     return kind == "int" and bool(array_type == arrow.int32())
 
 
-def _coded_buffers(array: Any) -> tuple[int, ...]:
+def _dictionary_addresses(array: Any) -> tuple[int, ...]:
     """Returns the offset, buffer addresses and dictionary size of a dictionary-encoded array, for ``ArrowReader``."""
     valid, codes = [0 if buffer is None else buffer.address for buffer in array.indices.buffers()]
     texts = array.dictionary
@@ -115,8 +115,8 @@ def objects_of(array: Any) -> tuple[list[Any], bool]:
             return arrow.timestamp("us", leaf.tz)
         return {"time64[ns]": arrow.time64("us"), "duration[ns]": arrow.duration("us")}.get(str(leaf), leaf)
 
-    coarse = array.cast(changed(array.type, coarser), safe=False)
-    is_truncated = not coarse.cast(changed(array.type)).equals(array.cast(changed(array.type)))
+    coarse = array.cast(map_leaf_types(array.type, coarser), safe=False)
+    is_truncated = not coarse.cast(map_leaf_types(array.type)).equals(array.cast(map_leaf_types(array.type)))
     try:
         return array.to_pylist(), is_truncated and "time64[ns]" in str(array.type)
     except ValueError:  # only pandas has objects with nanoseconds
@@ -213,7 +213,7 @@ def addresses_of(arrays: list[Any]) -> list[tuple[int, ...]]:
     addresses = []
     for index, array in enumerate(tuple(arrays)):
         if arrow.types.is_dictionary(array.type):
-            addresses.append(_coded_buffers(array))
+            addresses.append(_dictionary_addresses(array))
             continue
         if arrow.types.is_null(array.type):
             array = arrow.array([None] * len(array), arrow.bool_())

@@ -160,7 +160,7 @@ def cells_of(array: Any, layout: Layout, *, checks_values: bool) -> Any:
     """
     arrow = import_pyarrow()
     array.validate()  # checks the buffer sizes; the kernel checks the offsets
-    plain_type = _without_codes(array.type)
+    plain_type = _without_dictionaries(array.type)
     if plain_type != array.type:
         array = array.cast(without_views(array.type, is_coded=True)).cast(plain_type)
     sources = list(_sources(array))
@@ -173,7 +173,7 @@ def cells_of(array: Any, layout: Layout, *, checks_values: bool) -> Any:
 
 
 @functools.lru_cache(256)
-def _without_codes(kind: Any) -> Any:
+def _without_dictionaries(kind: Any) -> Any:
     """Returns the type with dictionary and view types replaced by plain types."""
     return without_views(kind)
 
@@ -230,7 +230,7 @@ def array_of_cells(binary: Any, target_type: Any) -> Any:
     """
     layout = layout_of(target_type)
     assert layout is not None
-    plain_type = _without_codes(target_type)
+    plain_type = _without_dictionaries(target_type)
     shapes = list(map(_shape_of, _types_in(plain_type)))
     parts = cells.codec_of(layout).to_arrow(shapes, *_addresses(binary))
     array = _assembled(plain_type, iter(parts))

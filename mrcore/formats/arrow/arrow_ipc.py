@@ -65,7 +65,7 @@ class ArrowFile(TableFile):
         self._is_frame = path.endswith(HELD + FRAME_NAME)
         # The columns and the region that self._file was opened for.
         self._opened_for: tuple[Sequence[str], int] | None = None
-        self._file = self._try(lambda: self._open(None))
+        self._file = self._call_checked(lambda: self._open(None))
         self.schema = self._file.schema
         for leaf, kind in leaf_types(self.schema) if form.clip_dates else ():
             if is_time(kind):
@@ -79,8 +79,8 @@ class ArrowFile(TableFile):
         if not self.schema.names:
             return -1  # the index needs a stored column to count its rows
         if self._is_stream:
-            stream = self._try(lambda: self._open(self.schema.names[:1]))
-            return sum([batch.num_rows for batch in self._tried(stream)])
+            stream = self._call_checked(lambda: self._open(self.schema.names[:1]))
+            return sum([batch.num_rows for batch in self._iterate_checked(stream)])
         return sum([group.rows for group in self.row_groups])
 
     def _open(self, columns: Sequence[str] | None) -> Any:
@@ -100,7 +100,11 @@ class ArrowFile(TableFile):
     @property
     def row_groups(self) -> list[RowGroup]:
         """The record batches in file order. A stream has a single entry that covers all its batches."""
-        return [RowGroup(0, 0, 0)] if self._is_stream else self._try(lambda: _record_batches(self._fd, self._size))
+        return (
+            [RowGroup(0, 0, 0)]
+            if self._is_stream
+            else self._call_checked(lambda: _record_batches(self._fd, self._size))
+        )
 
     def batches(self, group: RowGroup, paths: Sequence[tuple[str, ...]], *, coded: bool = False) -> Iterator[Batch]:
         """Yields a record batch in slices. Ignores ``coded``: arrays keep the encoding that they have in the file."""
@@ -112,18 +116,19 @@ class ArrowFile(TableFile):
         # Opening takes longer than reading a batch. Reopen only to keep mapped pages from accumulating.
         selection = (columns, group.start // REOPEN_BYTES)
         if self._is_stream or selection != self._opened_for:
-            self._file = self._try(lambda: self._open(columns))
+            self._file = self._call_checked(lambda: self._open(columns))
             self._opened_for = selection
         file = self._file
         if self._is_stream:
-            for batch in self._tried(file):
+            for batch in self._iterate_checked(file):
                 yield from self._sliced(batch.select(columns))
         else:
-            yield from self._sliced(self._try(lambda: file.get_batch(group.number)).select(columns))
+            yield from self._sliced(self._call_checked(lambda: file.get_batch(group.number)).select(columns))
 
     def _sliced(self, batch: Batch) -> Iterator[Batch]:
         """Validates a record batch and yields it in slices of at most ``BATCH_ROWS`` rows."""
-        self._try(lambda: batch.validate(full=True))  # the buffers, including string offsets, are unchecked so far
+        # The buffers, including string offsets, are unchecked so far.
+        self._call_checked(lambda: batch.validate(full=True))
         for start in range(0, batch.num_rows, BATCH_ROWS):
             yield batch.slice(start, BATCH_ROWS)
 

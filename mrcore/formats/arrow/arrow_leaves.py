@@ -60,40 +60,49 @@ def values_at(array: Any, path: ValuePath) -> Any:
     return array
 
 
-def changed_batch(batch: Any, changes: Changes) -> Any:
+def transform_batch_leaves(batch: Any, changes: Changes) -> Any:
     """Returns the batch with each function in ``changes`` applied to its leaf array, whose length it must keep."""
     arrow = import_pyarrow()
-    arrays = [_changed(array, (name,), changes) for name, array in zip(batch.schema.names, batch.columns, strict=True)]
+    arrays = [
+        _transform_array_leaves(array, (name,), changes)
+        for name, array in zip(batch.schema.names, batch.columns, strict=True)
+    ]
     fields = [field.with_type(array.type) for field, array in zip(batch.schema, arrays, strict=True)]
     return arrow.RecordBatch.from_arrays(arrays, schema=arrow.schema(fields, batch.schema.metadata))
 
 
-def changed_schema(schema: Any, changes: Changes) -> Any:
-    """Returns the schema of the batches that :func:`changed_batch` returns."""
+def transform_schema_leaves(schema: Any, changes: Changes) -> Any:
+    """Returns the schema of the batches that :func:`transform_batch_leaves` returns."""
     arrow = import_pyarrow()
-    fields = [field.with_type(_changed(arrow.nulls(0, field.type), (field.name,), changes).type) for field in schema]
+    fields = [
+        field.with_type(_transform_array_leaves(arrow.nulls(0, field.type), (field.name,), changes).type)
+        for field in schema
+    ]
     return arrow.schema(fields, schema.metadata)
 
 
-def _changed(array: Any, path: Path, changes: Changes) -> Any:
+def _transform_array_leaves(array: Any, path: Path, changes: Changes) -> Any:
     """Rebuilds the array at ``path`` with the functions in ``changes`` applied to the leaves inside it."""
     arrow = import_pyarrow()
     kind = array.type
     if not any(leaf[: len(path)] == path for leaf in changes):
         return array
     if arrow.types.is_dictionary(kind):
-        values = _changed(array.dictionary, path, changes)
+        values = _transform_array_leaves(array.dictionary, path, changes)
         return arrow.DictionaryArray.from_arrays(array.indices, values, ordered=kind.ordered)
     if path in changes:
         return changes[path](array)
     if arrow.types.is_struct(kind):
-        children = [_changed(array.field(index), (*path, field.name), changes) for index, field in enumerate(kind)]
+        children = [
+            _transform_array_leaves(array.field(index), (*path, field.name), changes)
+            for index, field in enumerate(kind)
+        ]
         fields = [field.with_type(child.type) for field, child in zip(kind, children, strict=True)]
         nulls = array.is_null() if array.null_count else None
         return arrow.StructArray.from_arrays(children, fields=fields, mask=nulls)
     if not hasattr(array, "values") or kind.num_fields != 1:  # unions and extension types stay as they are
         return array
-    values = _changed(array.values, (*path, kind.field(0).name), changes)
+    values = _transform_array_leaves(array.values, (*path, kind.field(0).name), changes)
     if values.type != kind.field(0).type:
         kind = _with_values(kind, kind.field(0).with_type(values.type))
     own_buffers = array.buffers()[: kind.num_buffers]

@@ -14,8 +14,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-_COMPANIONS = ("numpy", "cloudpickle")
-_THREAD = "JE_ARROW_MALLOC_CONF"
+_OPTIONAL_IMPORTS = ("numpy", "cloudpickle")
+_JEMALLOC_VARIABLE = "JE_ARROW_MALLOC_CONF"
 """The environment variable that configures pyarrow's jemalloc, which by default starts a thread on import.
 
 Only a single-threaded process can clone itself (:func:`mrcore.kernels.system.process.clone`).
@@ -47,7 +47,9 @@ def import_pyarrow(needed_by: str = "Parquet", *, with_compute: bool = False) ->
     is_first_import = ("pyarrow.compute" if with_compute else "pyarrow.parquet") not in sys.modules
     try:
         with (
-            _without_companions() if skips_numpy or (NumPy.is_missing and is_first_import) else contextlib.nullcontext()
+            _hide_optional_imports()
+            if skips_numpy or (NumPy.is_missing and is_first_import)
+            else contextlib.nullcontext()
         ):
             import pyarrow
 
@@ -79,16 +81,16 @@ def _interval(*parts: int) -> Any:
 
 
 @contextlib.contextmanager
-def _without_companions() -> Iterator[None]:
+def _hide_optional_imports() -> Iterator[None]:
     """Hides NumPy and cloudpickle, and disables jemalloc's background thread, while pyarrow is being imported."""
-    hidden = [name for name in _COMPANIONS if name not in sys.modules]
-    is_set = _THREAD in os.environ
+    hidden = [name for name in _OPTIONAL_IMPORTS if name not in sys.modules]
+    is_set = _JEMALLOC_VARIABLE in os.environ
     sys.modules.update(dict.fromkeys(hidden))  # type: ignore[arg-type]  # None: an import of it fails
-    os.environ.setdefault(_THREAD, "background_thread:false")
+    os.environ.setdefault(_JEMALLOC_VARIABLE, "background_thread:false")
     try:
         yield
     finally:
         for name in hidden:
             del sys.modules[name]
         if not is_set:
-            del os.environ[_THREAD]
+            del os.environ[_JEMALLOC_VARIABLE]

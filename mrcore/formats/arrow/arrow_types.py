@@ -112,7 +112,7 @@ def narrow_type(kind: str) -> str:
     return _NARROW.get(kind, kind)
 
 
-def holds(data_type: Any, kind: str) -> bool:
+def is_valid_output_type(data_type: Any, kind: str) -> bool:
     """Whether a column of type ``kind`` can be written with the given pyarrow type."""
     types = import_pyarrow().types
     return bool(types.is_null(data_type)) or type_of_array(types, data_type) == narrow_type(kind)
@@ -161,7 +161,7 @@ def has_own_type(column: Column) -> bool:
 def output_type(column: Column) -> Any:
     """Returns the type of a column in Parquet and Arrow output."""
     if has_own_type(column):
-        return _parsed(column.arrow.removeprefix(FOR_FRAME).removeprefix(STORED))
+        return _parse_type_name(column.arrow.removeprefix(FOR_FRAME).removeprefix(STORED))
     return arrow_type("json" if column.arrow == PLAIN and is_text_if_plain(column.type) else column.type)
 
 
@@ -177,7 +177,7 @@ def is_text_in_output(column: Column) -> bool:
     return is_text_if_plain(column.type) if column.arrow == PLAIN else column.type == "json"
 
 
-def is_spelled(column: Column) -> bool:
+def is_formatted_as_text(column: Column) -> bool:
     """Whether a column has UUIDs, times of day, durations or intervals, which are text in CSV and JSON."""
     is_time = column.type == "json" and column.arrow.startswith(("time", "duration", _INTERVAL))
     return column.type == "uuid" or is_time
@@ -185,7 +185,7 @@ def is_spelled(column: Column) -> bool:
 
 def output_schema(columns: Sequence[Column]) -> Any:
     """Returns the schema of Arrow output. Dictionaries are decoded, because a file allows only one per column."""
-    fields = [(column.name, changed(output_type(column))) for column in columns]
+    fields = [(column.name, map_leaf_types(output_type(column))) for column in columns]
     return import_pyarrow().schema(fields, metadata_of(columns))
 
 
@@ -203,7 +203,7 @@ def name_of(data_type: Any, kind: str) -> str:
         if arrow.type_for_alias(str(data_type)) == data_type:
             return "" if kind == "json" and data_type == arrow.string() else str(data_type)
     try:
-        writable = changed(data_type, _checked)
+        writable = map_leaf_types(data_type, _writable_leaf_type)
     except TypeError:
         return ""
     if arrow.types.is_nested(writable):
@@ -215,7 +215,7 @@ def name_of(data_type: Any, kind: str) -> str:
     return _IPC + binascii.b2a_base64(arrow.schema([("", writable)]).serialize(), newline=False).decode()
 
 
-def _checked(leaf: Any) -> Any:
+def _writable_leaf_type(leaf: Any) -> Any:
     """Returns the type in which to write a leaf type.
 
     Raises:
@@ -223,7 +223,8 @@ def _checked(leaf: Any) -> Any:
     """
     arrow = import_pyarrow()
     if isinstance(leaf, arrow.BaseExtensionType) and not leaf.extension_name.startswith("arrow."):
-        return changed(leaf.storage_type, _checked)  # as seen by a process without the extension's library
+        # As seen by a process without the extension's library.
+        return map_leaf_types(leaf.storage_type, _writable_leaf_type)
     if isinstance(leaf, arrow.BaseExtensionType):
         is_supported = leaf.extension_name in _KEPT_EXTENSIONS or leaf == interval_type()
     elif arrow.types.is_decimal(leaf):
@@ -236,7 +237,7 @@ def _checked(leaf: Any) -> Any:
 
 
 @functools.lru_cache(1024)
-def _parsed(name: str) -> Any:
+def _parse_type_name(name: str) -> Any:
     """Returns the pyarrow type that a ``Column.arrow`` string encodes."""
     arrow = import_pyarrow()
     if name.startswith(LIST_OF):
@@ -248,7 +249,7 @@ def _parsed(name: str) -> Any:
     return arrow.ipc.read_schema(arrow.py_buffer(binascii.a2b_base64(name.removeprefix(_IPC)))).types[0]
 
 
-def changed(
+def map_leaf_types(
     kind: Any, change: Callable[[Any], Any] = lambda leaf: leaf, *, as_stored: bool = False, is_coded: bool = False
 ) -> Any:
     """Returns an Arrow type with ``change`` applied to each leaf type, and dictionaries replaced by their value types.
@@ -261,10 +262,10 @@ def changed(
     types = arrow.types
 
     def inner(field: Any) -> Any:
-        return field.with_type(changed(field.type, change, as_stored=as_stored, is_coded=is_coded))
+        return field.with_type(map_leaf_types(field.type, change, as_stored=as_stored, is_coded=is_coded))
 
     if types.is_dictionary(kind):
-        values = changed(kind.value_type, change, as_stored=as_stored)
+        values = map_leaf_types(kind.value_type, change, as_stored=as_stored)
         return arrow.dictionary(kind.index_type, values) if is_coded else values
     if types.is_struct(kind) and kind.num_fields:
         fields = [inner(field) for field in kind]
@@ -289,7 +290,7 @@ def without_views(kind: Any, *, is_coded: bool = False) -> Any:
     """
     arrow = import_pyarrow()
     plain = {"string_view": arrow.string(), "binary_view": arrow.binary()}
-    return changed(kind, lambda leaf: plain.get(str(leaf), leaf), is_coded=is_coded)
+    return map_leaf_types(kind, lambda leaf: plain.get(str(leaf), leaf), is_coded=is_coded)
 
 
 def common_type(data_types: Iterable[Any]) -> Any:

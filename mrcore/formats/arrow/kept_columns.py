@@ -13,7 +13,7 @@ from typing import Any
 from mrcore.base.tuples import NamedTuple
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import has_own_type, output_type, type_of_array
-from mrcore.formats.arrow.stored_arrays import OF_TEXT, value_of_text
+from mrcore.formats.arrow.stored_arrays import TEXT_PARSERS, value_of_text
 from mrcore.formats.json.json_text import json_decoder, json_of
 
 TYPE_CHECKING = False
@@ -111,4 +111,4 @@ def _typed(value: Any, arrow_type: Any) -> Any:
         return value_of_text(str(value), arrow_type)
     if isinstance(value, str) and (types.is_time(arrow_type) or types.is_duration(arrow_type)):
         return value_of_text(value, arrow_type)
-    return OF_TEXT[kind](value) if isinstance(value, str) and kind in OF_TEXT else value
+    return TEXT_PARSERS[kind](value) if isinstance(value, str) and kind in TEXT_PARSERS else value

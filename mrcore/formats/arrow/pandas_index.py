@@ -26,7 +26,7 @@ _PERIODS = Kind(
     "pandas periods are read as they are stored, as ints that count from 1970",
     "to get dates, write the file after to_timestamp()",
 )
-_IF_TAKEN = "__index_level_0__"  # pandas' name for an index that is named like a column
+_FALLBACK_INDEX_NAME = "__index_level_0__"  # pandas' name for an index that is named like a column
 _BLOCK_VALUES = 1 << 30
 _DELTA_BINARY_PACKED = 5
 _RLE = 3
@@ -69,7 +69,7 @@ def find_range_index(text: bytes | None, columns: Collection[str], count_rows: C
             return None
     except (ValueError, KeyError, TypeError, OverflowError, RecursionError):
         return None  # not what pandas writes
-    name = _IF_TAKEN if str(descriptor["name"]) in columns else str(descriptor["name"])
+    name = _FALLBACK_INDEX_NAME if str(descriptor["name"]) in columns else str(descriptor["name"])
     fits_int64 = all(-(1 << 63) <= number < 1 << 63 for number in (*values[:1], *values[-1:], values.step))
     return RangeIndex(name, values) if fits_int64 and name not in columns else None
 

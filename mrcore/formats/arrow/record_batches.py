@@ -33,7 +33,7 @@ def import_polars() -> Any:
     return polars
 
 
-def table_made(result: Any, columns: Sequence[Column] | None = None) -> Any:
+def result_to_table(result: Any, columns: Sequence[Column] | None = None) -> Any:
     """Converts the result of a user function to a ``pyarrow.Table``, cast to ``columns`` if they are given.
 
     Raises:
@@ -75,7 +75,7 @@ def trial_result(function: Callable[[Batch], Any], empty_batch: Batch) -> Any:
     arrow = import_pyarrow()
     remedy = "declare what it returns, as in schema={'a': int}"
     try:
-        table = table_made(function(empty_batch))
+        table = result_to_table(function(empty_batch))
     except Exception as error:  # the user function does not handle empty batches
         problem = f"the function fails on an empty batch: {type(error).__name__}: {error}"
         raise UsageError(f"map_batches() cannot infer the output schema, because {problem}: {remedy}") from error
@@ -85,7 +85,7 @@ def trial_result(function: Callable[[Batch], Any], empty_batch: Batch) -> Any:
     return table
 
 
-def columns_stated(schema: Any) -> tuple[Column, ...]:
+def declared_columns(schema: Any) -> tuple[Column, ...]:
     """Returns the columns that the user declared, as a ``pyarrow.Schema`` or a dict of column names to types.
 
     Raises:

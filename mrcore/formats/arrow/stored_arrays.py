@@ -33,7 +33,7 @@ from mrcore.formats.arrow.arrow_cells import (
     type_of_layout,
 )
 from mrcore.formats.arrow.arrow_library import import_pyarrow
-from mrcore.formats.arrow.arrow_types import STORED, changed, type_of_array, without_views
+from mrcore.formats.arrow.arrow_types import STORED, map_leaf_types, type_of_array, without_views
 from mrcore.formats.row_form import PLAIN_TYPES
 from mrcore.kernels.values.cell_types import is_cell, is_nested, is_wide_cell, layout_in
 from mrcore.kernels.values.cells import decoder_of
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 
     from mrcore.formats.row_form import Column
 
-OF_TEXT: dict[str, Callable[[str], Any]] = {
+TEXT_PARSERS: dict[str, Callable[[str], Any]] = {
     "date": datetime.date.fromisoformat,
     "timestamp": datetime.datetime.fromisoformat,
     "binary": base64.b64decode,
@@ -61,7 +61,7 @@ def stored_array(array: Any, target_type: Any) -> Any:
         pyarrow.ArrowException: the values cannot be cast to that type.
     """
     arrow = import_pyarrow()
-    target_type = changed(target_type)
+    target_type = map_leaf_types(target_type)
     if array.null_count == len(array):
         array = arrow.nulls(len(array), target_type)
     elif array.type != target_type:
@@ -100,7 +100,7 @@ def _storage_type(kind: Any) -> Any:
             return arrow.type_for_alias(f"int{leaf.bit_width}")
         return leaf
 
-    return changed(kind, change, as_stored=True)
+    return map_leaf_types(kind, change, as_stored=True)
 
 
 def output_array(array: Any, kernel_type: str, column: Column, target_type: Any) -> Any:
@@ -155,7 +155,7 @@ def _object_of(cell: bytes, wanted: Any) -> Any:
     if not types.is_list(wanted):
         return value_of_text(cell.decode(), wanted)
     values = json.loads(cell, parse_float=Decimal if types.is_decimal(wanted.value_type) else float)
-    parse = OF_TEXT.get(type_of_array(types, wanted.value_type))
+    parse = TEXT_PARSERS.get(type_of_array(types, wanted.value_type))
     return values if parse is None else [None if value is None else parse(value) for value in values]
 
 
@@ -188,12 +188,12 @@ def array_of(values: list[Any], target_type: Any) -> Any:
 
     def change(leaf: Any) -> Any:
         if isinstance(leaf, arrow.BaseExtensionType):
-            return changed(leaf.storage_type, change)
+            return map_leaf_types(leaf.storage_type, change)
         return arrow.float32() if arrow.types.is_float16(leaf) else leaf
 
     if "extension<arrow.uuid>" in str(target_type):
         values = _without_uuids(values)
-    array = arrow.array(values, without_views(changed(target_type, change)))
+    array = arrow.array(values, without_views(map_leaf_types(target_type, change)))
     return array if array.type == target_type else array.cast(target_type)
 
 

@@ -43,7 +43,7 @@ def cell_type(column: Column) -> str:
     return column.type if column.type in PLAIN_TYPES else "binary"
 
 
-class _Target:
+class _WriteOnlyFile:
     """A write-only file object for pyarrow that forwards the bytes to a callback."""
 
     closed = False
@@ -92,7 +92,7 @@ class FixedBatches:
         # Build from a buffer: converting Python objects would import pandas, which takes longer than a job.
         indices = self._arrow.py_buffer(array.array("i", range(STEP_ROWS)))
         self._indices = self._arrow.Array.from_buffers(self._arrow.int32(), STEP_ROWS, [None, indices])
-        self._held: list[Batch] = []  # slices of batches, together fewer than STEP_ROWS rows
+        self._pending_slices: list[Batch] = []  # slices of batches, together fewer than STEP_ROWS rows
         self._rows = 0
 
     def add(self, batch: Batch, schema: Any = None) -> Iterator[Batch]:
@@ -100,7 +100,7 @@ class FixedBatches:
         start = 0
         while start < batch.num_rows:
             piece = batch.slice(start, STEP_ROWS - self._rows)
-            self._held.append(piece if schema is None else piece.cast(schema))
+            self._pending_slices.append(piece if schema is None else piece.cast(schema))
             start = start + piece.num_rows
             self._rows = self._rows + piece.num_rows
             if self._rows == STEP_ROWS:
@@ -119,9 +119,9 @@ class FixedBatches:
 
     def flush(self) -> Iterator[Batch]:
         """Yields the buffered rows as one batch, if there are any."""
-        slices = self._held
+        slices = self._pending_slices
         rows = self._rows
-        self._held = []
+        self._pending_slices = []
         self._rows = 0
         if rows:
             yield (slices[0] if len(slices) == 1 else self._arrow.concat_batches(slices)).take(self._indices[:rows])
@@ -142,12 +142,12 @@ class TableWriter:
 
     def __init__(self, write: Callable[[memoryview], None], columns: tuple[Column, ...]) -> None:
         self._arrow = import_pyarrow()
-        self._target = _Target(write)
+        self._target = _WriteOnlyFile(write)
         self._columns = columns
         self._schema = output_schema(columns)
-        self._given = self._arrow.schema([(column.name, arrow_type(cell_type(column))) for column in columns])
+        self._input_schema = self._arrow.schema([(column.name, arrow_type(cell_type(column))) for column in columns])
         are_plain = all(column.type in PLAIN_TYPES for column in columns)
-        self._needs_conversion = not are_plain or self._given != self._schema
+        self._needs_conversion = not are_plain or self._input_schema != self._schema
         has_objects = not are_plain or any(column.arrow.startswith(STORED) for column in columns)
         self._builder = ArrowBuilder(
             len(columns), self.group_rows, CONVERTED_BYTES if has_objects else self.batch_bytes
@@ -155,11 +155,11 @@ class TableWriter:
         # The first row and the column types of each run of rows in the builder that have the same types.
         self._runs: list[tuple[int, tuple[str, ...]]] = []
         self._file = self._open(self._arrow.PythonFile(self._target, mode="w"))
-        self._passed: dict[str, Any] = {}
+        self._passthrough_arrays: dict[str, Any] = {}
         self._batches: list[Batch] = []
         # The row count and the approximate size in bytes of the buffered batches.
         self._rows = 0
-        self._held = 0
+        self._buffered_bytes = 0
         # The number of leading buffered rows that have been measured exactly, and their size in bytes.
         self._measured = 0
         self._size = 0
@@ -182,7 +182,7 @@ class TableWriter:
         """Converts the rows in the builder to the output types, and appends them to the current row group."""
         if not self._builder.rows:
             return
-        batch = built_batch(self._builder, self._given)
+        batch = built_batch(self._builder, self._input_schema)
         runs = self._runs
         self._runs = []
         if self._needs_conversion:
@@ -198,7 +198,7 @@ class TableWriter:
 
     def _output_array(self, input_array: Any, kernel_type: str, column: Column, target_type: Any) -> Any:
         """Converts one column to its output type, or looks up its values in the array from :meth:`pass_arrays`."""
-        if (values := self._passed.get(column.name)) is None:
+        if (values := self._passthrough_arrays.get(column.name)) is None:
             return output_array(input_array, kernel_type, column, target_type)
         rows = self._arrow.Array.from_buffers(
             self._arrow.int32(), len(input_array), input_array.buffers()[::2], 0, input_array.offset
@@ -210,9 +210,9 @@ class TableWriter:
 
         In the rows that are added, these columns hold ascending indices into their array instead of encoded values.
         """
-        if arrays or self._passed:
+        if arrays or self._passthrough_arrays:
             self._append_built()
-        self._passed = arrays
+        self._passthrough_arrays = arrays
 
     def add_batch(self, batch: Batch) -> None:
         """Appends a record batch that has the output columns. Casts it if, say, a Parquet round trip changed a type."""
@@ -223,7 +223,7 @@ class TableWriter:
         """Buffers a batch, and writes every row group that is now complete."""
         self._batches.append(batch)
         self._rows += batch.num_rows
-        self._held += batch.get_total_buffer_size()
+        self._buffered_bytes += batch.get_total_buffer_size()
         while rows := self._group_end():
             self._write(rows)
 
@@ -235,7 +235,7 @@ class TableWriter:
         """
         arrow = self._arrow
         rows_max = min(self._rows, self.group_rows)
-        if self._held >= GROUP_BYTES // 2:
+        if self._buffered_bytes >= GROUP_BYTES // 2:
             table = arrow.Table.from_batches(self._batches, self._schema)
             plain = arrow.schema([field.with_type(without_views(field.type)) for field in self._schema])
             while self._measured + STEP_ROWS <= rows_max:
@@ -259,7 +259,7 @@ class TableWriter:
         self._write_group(table.slice(0, rows))
         self._batches = table.slice(rows).to_batches()
         self._rows = self._rows - rows
-        self._held = sum([batch.get_total_buffer_size() for batch in self._batches])
+        self._buffered_bytes = sum([batch.get_total_buffer_size() for batch in self._batches])
         self._measured = 0
         self._size = 0
 
@@ -285,9 +285,9 @@ class ParquetWriter(TableWriter):
         # Dictionary-encode only text and bytes. For numbers it costs more time than it saves, and usually more space.
         arrow = self._arrow
         fields = [(column.name, output_type(column)) for column in self._columns]
-        self._written = arrow.schema(fields, self._schema.metadata)
+        self._file_schema = arrow.schema(fields, self._schema.metadata)
         texts = [
-            field.name for field in self._written if type_of_array(arrow.types, field.type) in ("string", "binary")
+            field.name for field in self._file_schema if type_of_array(arrow.types, field.type) in ("string", "binary")
         ]
         options = {
             "compression": "zstd",
@@ -295,10 +295,10 @@ class ParquetWriter(TableWriter):
             "write_page_checksum": True,
             "use_dictionary": texts or False,
         }
-        return parquet_writer(file, self._written, options)
+        return parquet_writer(file, self._file_schema, options)
 
     def _write_group(self, table: Any) -> None:
-        for index, field in enumerate(self._written):
+        for index, field in enumerate(self._file_schema):
             if self._arrow.types.is_dictionary(field.type):
                 encoded = table.column(index).combine_chunks().dictionary_encode()
                 table = table.set_column(index, field, encoded.cast(field.type))

@@ -19,7 +19,7 @@ from mrcore.storage.inputs.mapped import HEAD_BYTES as HEAD_BYTES
 from mrcore.storage.inputs.mapped import STDIN, shown_name
 
 COMPRESSIONS = ("auto", "none")
-AS_BYTES = "--compression none, in Python compression='none'"
+RAW_BYTES_OPTION = "--compression none, in Python compression='none'"
 READABLE = ("gzip", "bzip2", "xz", "lzma", "zstd", "lz4", "deflate", "hadoop-snappy", "hadoop-lz4")
 UNICODE = ("utf-16", "utf-32")
 RECODED = "text"
@@ -64,7 +64,7 @@ _MAGIC = (  # format, first bytes, and optionally the bytes after a one-byte gap
     ("lzma", b"\x5d\0\0"),
     ("snappy", b"\x82SNAPPY\0"),
 )
-_MARK_BYTES = 10  # the length of the longest magic sequence
+_MAGIC_BYTES_MAX = 10  # the length of the longest magic sequence
 # The UTF-32 LE mark is covered too, because it starts with the UTF-16 LE mark.
 _BOMS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)
 _FIRST_BYTES = (*[first for _, first, *_ in _MAGIC], *_BOMS, b"\0")
@@ -95,14 +95,14 @@ def is_raw(compression: str) -> bool:
     return compression == "none"
 
 
-def has_packed_name(path: bytes) -> bool:
+def has_compressed_suffix(path: bytes) -> bool:
     """Whether a file name has the suffix of a compression format. Magic bytes are more reliable."""
-    return _named(path) is not None
+    return _format_by_suffix(path) is not None
 
 
 def packing_by_name(path: bytes) -> str:
     """Returns the compression or archive format that a file name implies, even if unsupported, or an empty string."""
-    return "tar" if _has_tar_name(path) else _named(path) or ""
+    return "tar" if _has_tar_name(path) else _format_by_suffix(path) or ""
 
 
 def packing_of(path: bytes, head: bytes) -> str:
@@ -118,9 +118,11 @@ def packing_of(path: bytes, head: bytes) -> str:
         return "gzip"
     if encoding := unicode_of(head):
         return encoding
-    suffix_format = _named(path)
+    suffix_format = _format_by_suffix(path)
     evidence = "by its first bytes"
-    kind = _marked(head) or _of_hadoop(head, "deflate" if shown_name(path) == STDIN else suffix_format)
+    kind = _format_by_magic(head) or _detect_hadoop_codec(
+        head, "deflate" if shown_name(path) == STDIN else suffix_format
+    )
     if not kind:
         if (
             not suffix_format
@@ -132,7 +134,7 @@ def packing_of(path: bytes, head: bytes) -> str:
         kind = suffix_format
         evidence = "by its name"
     if kind not in READABLE or _has_tar_name(shown_name(path)):
-        raise _refused(path, kind, evidence)
+        raise _unsupported_format_error(path, kind, evidence)
     window = window_of(kind, head)
     return f"{kind}:{-(-window >> 20)}" if window > WINDOWS.get(kind, 0) else kind
 
@@ -146,26 +148,27 @@ def compression_of(path: bytes, head: bytes) -> str:
         packing = packing_of(path, head)
     except InputError:
         return ""
-    if kind_of(packing) == "lzma" and _named(path) != "lzma":  # its magic bytes are too common in binary records
+    # Its magic bytes are too common in binary records.
+    if kind_of(packing) == "lzma" and _format_by_suffix(path) != "lzma":
         return ""
     return "" if packing in UNICODE or (packing == "gzip" and head[2:3] != b"\x08") else packing
 
 
-def is_unmarked(head: bytes) -> bool:
+def has_no_magic(head: bytes) -> bool:
     """Whether ``head`` starts with neither compression magic nor a byte order mark. A fast test for plain files."""
     return not head.startswith(_FIRST_BYTES) and head[1:4] != _SKIPPABLE
 
 
-def lacks_mark(path: bytes, head: bytes) -> bool:
+def lacks_expected_magic(path: bytes, head: bytes) -> bool:
     """Whether a file has the suffix of a supported compression, but starts with neither magic bytes nor text."""
     if head.startswith((_GZIP, _ZSTD)):
         return False
-    return _named(path) in READABLE and _is_binary(head) and not packing_of(path, head)
+    return _format_by_suffix(path) in READABLE and _is_binary(head) and not packing_of(path, head)
 
 
 def _is_binary(head: bytes) -> bool:
     """Whether the first bytes of a file contain control bytes that text would not. False for very short files."""
-    return len(head) >= _MARK_BYTES and re.search(_CONTROL, head) is not None
+    return len(head) >= _MAGIC_BYTES_MAX and re.search(_CONTROL, head) is not None
 
 
 def kind_of(packing: str) -> str:
@@ -217,7 +220,7 @@ def unicode_of(head: bytes) -> str:
     return encoding if text.replace("\u3000", "").isprintable() and not is_single_byte_text else ""
 
 
-def _of_hadoop(head: bytes, suffix_format: str | None) -> str:
+def _detect_hadoop_codec(head: bytes, suffix_format: str | None) -> str:
     """Returns the Hadoop codec that wrote these bytes, or an empty string.
 
     These codecs have no magic bytes, so only Snappy can be recognized without the file's suffix.
@@ -243,7 +246,7 @@ def check_head(path: bytes, head: bytes) -> None:
         CompressedError: it is compressed in a format that mrcore reads.
         InputError: it is compressed in another format.
     """
-    if not is_unmarked(head):  # a cheap test first: there may be a hundred thousand files
+    if not has_no_magic(head):  # a cheap test first: there may be a hundred thousand files
         packing = packing_of(path, head)
         if packing:
             raise CompressedError(
@@ -253,12 +256,12 @@ def check_head(path: bytes, head: bytes) -> None:
             )
 
 
-def _marked(head: bytes) -> str:
+def _format_by_magic(head: bytes) -> str:
     """Returns the compression format whose magic bytes start ``head``, or an empty string."""
-    if is_unmarked(head):
+    if has_no_magic(head):
         return ""
     for kind, first, *rest in _MAGIC:
-        if head.startswith(first) and (not rest or head[len(first) + 1 : _MARK_BYTES] == rest[0]):
+        if head.startswith(first) and (not rest or head[len(first) + 1 : _MAGIC_BYTES_MAX] == rest[0]):
             return kind
     return "zstd" if head[1:4] == _SKIPPABLE and 0x50 <= head[0] <= 0x5F else ""
 
@@ -267,14 +270,14 @@ def _has_tar_name(path: bytes) -> bool:
     return b".t" in path.lower() and re.search(_TAR, path) is not None  # most jobs need not compile the pattern
 
 
-def _named(path: bytes) -> str | None:
+def _format_by_suffix(path: bytes) -> str | None:
     """Returns the compression format that a file's suffix implies, or None."""
     dot = path.rfind(b".")  # runs for every file, and os.path.splitext takes ten times as long
     suffix = path[dot:] if dot > 0 and path[dot - 1 : dot] != b"/" else b""
     return _SUFFIXES.get(suffix if suffix == b".Z" else suffix.lower())
 
 
-def _refused(path: bytes, kind: str, evidence: str) -> InputError:
+def _unsupported_format_error(path: bytes, kind: str, evidence: str) -> InputError:
     """Returns the error for an archive or an unsupported compression, naming a command that extracts the data."""
     import shlex
 
@@ -289,4 +292,4 @@ def _refused(path: bytes, kind: str, evidence: str) -> InputError:
         where = shown(name)
         remedy = f"decompress it: {command} {shown(shlex.quote(file))} | mrcore ..."
     # Corpus extraction writes the text before the first colon to its output, as the reason for skipping the file.
-    return InputError(f"{kind} data, {evidence}: {where}: {remedy}; or read its raw bytes: {AS_BYTES}")
+    return InputError(f"{kind} data, {evidence}: {where}: {remedy}; or read its raw bytes: {RAW_BYTES_OPTION}")

@@ -43,23 +43,23 @@ class Compressor:
     def __init__(self, compression: str) -> None:
         self._compression = compression
         self._size = block_bytes(compression)
-        self._compress = _function_of(compression)
-        self._held = bytearray()
+        self._compress = _block_compressor(compression)
+        self._pending_text = bytearray()
 
     def feed(self, text: bytes | memoryview) -> Iterator[bytes]:
         """Buffers text, and yields each block that becomes full, compressed."""
         view = memoryview(text)
-        while len(view) >= (missing := self._size - len(self._held)):
-            self._held += view[:missing]
+        while len(view) >= (missing := self._size - len(self._pending_text)):
+            self._pending_text += view[:missing]
             view = view[missing:]
             yield from self.flush()
-        self._held += view
+        self._pending_text += view
 
     def flush(self) -> Iterator[bytes]:
         """Compresses the buffered text, if there is any, and yields it as one block."""
-        if self._held:
-            text = self._held
-            self._held = bytearray()
+        if self._pending_text:
+            text = self._pending_text
+            self._pending_text = bytearray()
             yield self._compress(text)
 
     def trailer(self, *, is_empty: bool) -> bytes:
@@ -91,7 +91,7 @@ def compressed(pieces: Iterable[bytes], compression: str) -> Iterator[bytes]:
     yield compressor.trailer(is_empty=not size)
 
 
-def _function_of(compression: str) -> Callable[[bytes | bytearray], bytes]:
+def _block_compressor(compression: str) -> Callable[[bytes | bytearray], bytes]:
     """Returns a function that compresses one block into an independent member or frame."""
     match compression:
         case "gzip":

@@ -20,7 +20,7 @@ from mrcore.base.extras import install_advice
 from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BadRecordError, BudgetError, InputError, MrcoreError, shown
 from mrcore.formats.codecs.compressed import (
-    AS_BYTES,
+    RAW_BYTES_OPTION,
     HEAD_BYTES,
     READABLE,
     RECODED,
@@ -59,14 +59,14 @@ MEMORY = {
 }
 """For each format, the memory in bytes needed to decompress the output of common tools at any compression level."""
 
-WINDOW_FREE = 128 << 20
+DEFAULT_WINDOW_LIMIT = 128 << 20
 """The largest window in bytes that is allowed unless the plan reserved more. The zstd tool has the same default."""
 
 _ZSTD_WINDOW_MAX = 1 << 31  # the library's limit
-_BESIDE_WINDOW = 8 << 20  # bytes that a decompressor needs in addition to its window
+_DECOMPRESSOR_OVERHEAD = 8 << 20  # bytes that a decompressor needs in addition to its window
 _BGZF = rb"\x1f\x8b\x08\x04.{6}\x06\0BC\x02\0(..)"  # the header of a block, with the offset of its last byte
 _BGZF_MAX = 1 << 16  # the maximum block size in bytes
-_HELD_LINE_MAX = 64 << 20
+_BUFFERED_LINE_MAX = 64 << 20
 _SMALL_FILE = 256 << 10  # the largest compressed size that is decompressed in one call
 # The output size to request first. Libraries allocate that much, and a larger buffer would need an mmap.
 _FIRST_BYTES = 96 << 10
@@ -75,7 +75,7 @@ _PIECE = 128 << 10  # compressed bytes read at a time
 _CHECKS = {"gzip": "gzip -t", "bzip2": "bzip2 -t", "zstd": "zstd -t", "lz4": "lz4 -t", "xz": "xz -t", "lzma": "xz -t"}
 CR_LINES = " with CR line ends"
 """A suffix on an encoding name for CSV whose lines end in a bare CR, as Excel for Mac saves it."""
-ERRORS = ":"
+ERROR_HANDLER_SEPARATOR = ":"
 """Separates an encoding from an error handler other than ``strict``, as in ``utf-8:replace``."""
 DOCUMENTS = "json"
 """A pseudo-encoding for text with JSON arrays or multi-line objects, which is converted to one object per line."""
@@ -84,7 +84,7 @@ DOCUMENTS = "json"
 _Errors = tuple[Any, ...]  # exception classes; Any, because one library annotates its class as an object
 
 
-class _OtherBytesError(Exception):
+class _TrailingBytesError(Exception):
     """The bytes after a frame do not start another frame."""
 
 
@@ -95,7 +95,7 @@ class _NoEndBlockError(EOFError):
 def memory_of(packing: str) -> int:
     """Returns the memory in bytes needed to decode input with this codec, or 0 for plain input."""
     window = large_window(packing)
-    return window + _BESIDE_WINDOW if window else MEMORY.get(packing, 0)
+    return window + _DECOMPRESSOR_OVERHEAD if window else MEMORY.get(packing, 0)
 
 
 def window_error(path: bytes, packing: str, remedy: str) -> BudgetError:
@@ -106,13 +106,13 @@ def window_error(path: bytes, packing: str, remedy: str) -> BudgetError:
     )
 
 
-class Reading(Protocol):
+class ReadInto(Protocol):
     """A function that reads into a buffer and returns the number of bytes read, or 0 at the end."""
 
     def __call__(self, view: memoryview, /) -> int: ...
 
 
-class Planned(Protocol):
+class PlannedInput(Protocol):
     """An input or a span of it; see :class:`mrcore.formats.discovery.inputs.Input`."""
 
     @property
@@ -146,12 +146,14 @@ class Decompressor:
         InputError: a library for the format is missing.
     """
 
-    def __init__(self, read: Reading, packing: str, path: bytes, *, may_grow: bool = False, looks: bool = True) -> None:
+    def __init__(
+        self, read: ReadInto, packing: str, path: bytes, *, may_grow: bool = False, looks: bool = True
+    ) -> None:
         self._kind = kind_of(packing)
         self._path = path
         self._may_grow = may_grow
         self.is_cut = False
-        self._window = max(WINDOW_FREE, large_window(packing))
+        self._window = max(DEFAULT_WINDOW_LIMIT, large_window(packing))
         self._source = _Source(read)
         self._text: Any
         self._errors: _Errors
@@ -166,14 +168,14 @@ class Decompressor:
             self._text = HadoopBlocks(self._source.read, packing.partition("-")[2])
             self._errors = (ValueError, OSError)
         else:
-            new_frame, self._errors = _frame_of(self._kind, self._window)
+            new_frame, self._errors = _frame_decompressor_factory(self._kind, self._window)
             if self._kind == "zstd":
                 self._text = _ZstdFrames(self._source, new_frame)
             else:
                 self._text = _Frames(self._source, new_frame, b"\x1f\x8b" if packing == "gzip" else b"")
         self._head = b""  # the first bytes of the text, inspected but not yet returned
         self._recoder: _Recoder | None = None
-        self._looks = looks
+        self._needs_sniffing = looks
 
     @property
     def packed_bytes(self) -> int:
@@ -187,26 +189,26 @@ class Decompressor:
             InputError: the data is corrupt or truncated.
             BudgetError: a frame has a larger window than memory was reserved for.
         """
-        if self._looks:
-            self._look()
+        if self._needs_sniffing:
+            self._sniff_content()
         if self._recoder is None:
-            return 0 if self._looks else self._read(view)
+            return 0 if self._needs_sniffing else self._read(view)
         count = self._recoder.readinto(view)
         self.is_cut |= not count and self._recoder.is_cut
         return count
 
-    def _look(self) -> None:
+    def _sniff_content(self) -> None:
         """Inspects the first decompressed bytes, to set up UTF-16/32 transcoding or to reject a nested binary format.
 
         If a growing file is still too short to decide, the next read tries again.
         """
         view = memoryview(bytearray(HEAD_BYTES))
-        while len(self._head) < HEAD_BYTES and (count := self._unpack(view[len(self._head) :])):
+        while len(self._head) < HEAD_BYTES and (count := self._decompress_into(view[len(self._head) :])):
             self._head += view[len(self._head) : len(self._head) + count]
         if self._may_grow and len(self._head) < len(codecs.BOM_UTF32) and (self.is_cut or not self._head):
-            self._looks = b"\n" not in self._head
+            self._needs_sniffing = b"\n" not in self._head
             return
-        self._looks = False
+        self._needs_sniffing = False
         if encoding := self._kind if self._kind in UNICODE else unicode_of(self._head):
             self._recoder = _Recoder(self._read, encoding, self._path, may_grow=self._may_grow, is_marked=True)
         elif (inner := content_of(b"", self._head)) in TABLES or self._head.startswith(b"\x1f\x8b\x08"):
@@ -216,13 +218,13 @@ class Decompressor:
     def _read(self, view: memoryview) -> int:
         """Reads decompressed bytes into the buffer, starting with those that were read ahead. Returns the count."""
         if not self._head:
-            return self._unpack(view)
+            return self._decompress_into(view)
         count = min(len(view), len(self._head))
         view[:count] = self._head[:count]
         self._head = self._head[count:]
         return count
 
-    def _unpack(self, view: memoryview) -> int:
+    def _decompress_into(self, view: memoryview) -> int:
         """Reads from the decompression library and translates its errors. Returns the number of bytes read."""
         try:
             count: int = self._text.readinto(view)
@@ -230,14 +232,14 @@ class Decompressor:
                 raise _NoEndBlockError
             self.is_cut = False
             return count
-        except (EOFError, _OtherBytesError, *self._errors) as error:
+        except (EOFError, _TrailingBytesError, *self._errors) as error:
             if isinstance(error, MrcoreError) or (isinstance(error, OSError) and error.errno is not None):
                 raise  # the file could not be read
             self.is_cut = isinstance(error, EOFError)
             if self.is_cut and self._may_grow:
                 return 0
             self._check_window()
-            raise self.damaged(error) from error
+            raise self.to_input_error(error) from error
 
     def _check_window(self) -> None:
         """Raises ``BudgetError`` if the library rejected a valid frame because its window is too large."""
@@ -247,7 +249,7 @@ class Decompressor:
             remedy = f"memory was reserved only for the window of the first frame: decompress it with {program}"
             raise window_error(self._path, f"{self._kind}:{-(-window >> 20)}", remedy)
 
-    def damaged(self, error: Exception) -> InputError:
+    def to_input_error(self, error: Exception) -> InputError:
         """Translates a decompression library's error into an ``InputError``. An ``EOFError`` means truncated data."""
         place = f"{show_input(self._path)}, in the {self._source.total:,} bytes read so far"
         if isinstance(error, EOFError) and self._source.lacks_end_block():
@@ -256,7 +258,7 @@ class Decompressor:
         if isinstance(error, EOFError):
             remedy = "copy the file again, or remove any trailing bytes"  # one library cannot distinguish the two
             return InputError(f"truncated {self._kind} data: {place}: {remedy}")
-        if isinstance(error, _OtherBytesError):
+        if isinstance(error, _TrailingBytesError):
             return InputError(f"trailing bytes after {self._kind} data: {place}: remove them")
         if isinstance(self._text, _ZstdFrames) and self._text.lacks_dictionary:
             remedy = "decompress it with zstd -d -D DICTIONARY"
@@ -274,9 +276,9 @@ class _Recoder:
     """
 
     def __init__(
-        self, read: Reading, encoding: str, path: bytes, *, may_grow: bool = False, is_marked: bool = False
+        self, read: ReadInto, encoding: str, path: bytes, *, may_grow: bool = False, is_marked: bool = False
     ) -> None:
-        encoding, _, errors = encoding.partition(ERRORS)
+        encoding, _, errors = encoding.partition(ERROR_HANDLER_SEPARATOR)
         self._read = read
         self._encoding = encoding
         self._path = path
@@ -284,8 +286,8 @@ class _Recoder:
         self._is_marked = is_marked
         self._decoder = codecs.getincrementaldecoder(encoding)(errors or "strict")
         self._buffer = bytearray(_PIECE)
-        self._left = memoryview(b"")
-        self._at = 0
+        self._pending_output = memoryview(b"")
+        self._input_offset = 0
 
     @property
     def is_cut(self) -> bool:
@@ -298,31 +300,29 @@ class _Recoder:
         Raises:
             BadRecordError: the text is not in the encoding.
         """
-        while not self._left:
+        while not self._pending_output:
             count = self._read(memoryview(self._buffer))
             partial_bytes = len(self._decoder.getstate()[0])  # an incomplete character at the end of the previous read
             try:
                 text = self._decoder.decode(self._buffer[:count], final=not count and not self._may_grow)
-                self._left = memoryview(text.encode())
+                self._pending_output = memoryview(text.encode())
             except UnicodeError as error:
                 start = error.start if isinstance(error, UnicodeDecodeError) else 0  # otherwise the BOM is missing
                 raise self._error(
-                    self._at - partial_bytes + start, has_mark=isinstance(error, UnicodeDecodeError)
+                    self._input_offset - partial_bytes + start, has_mark=isinstance(error, UnicodeDecodeError)
                 ) from error
-            self._at += count
+            self._input_offset += count
             if not count:
                 break
-        count = min(len(view), len(self._left))
-        view[:count] = self._left[:count]
-        self._left = self._left[count:]
+        count = min(len(view), len(self._pending_output))
+        view[:count] = self._pending_output[:count]
+        self._pending_output = self._pending_output[count:]
         return count
 
     def _error(self, offset: int, *, has_mark: bool) -> BadRecordError:
         """Returns the error for bytes at ``offset`` that are invalid in the encoding, with a suitable remedy."""
         if self._is_marked:
-            remedy = (
-                f"its byte order mark declares this encoding: copy the file again; or read its raw bytes: {AS_BYTES}"
-            )
+            remedy = f"its byte order mark declares this encoding: copy the file again; or read its raw bytes: {RAW_BYTES_OPTION}"
         elif self._encoding in UNICODE and not (has_mark and offset):
             remedy = f"use {self._encoding}-le"
         else:
@@ -330,7 +330,7 @@ class _Recoder:
         return BadRecordError(f"not {self._encoding}: {shown(shown_name(self._path))}, byte {offset}: {remedy}")
 
 
-def text_reader(read: Reading, packing: str, path: bytes, encoding: str = "", *, is_growing: bool = False) -> Reading:
+def text_reader(read: ReadInto, packing: str, path: bytes, encoding: str = "", *, is_growing: bool = False) -> ReadInto:
     """Wraps a reader of raw bytes in a reader that decompresses them and transcodes them to UTF-8, as needed.
 
     Args:
@@ -344,9 +344,9 @@ def text_reader(read: Reading, packing: str, path: bytes, encoding: str = "", *,
     return _complete_lines(text) if is_growing else text
 
 
-def _text_reader(read: Reading, packing: str, path: bytes, encoding: str, *, may_grow: bool) -> Reading:
+def _text_reader(read: ReadInto, packing: str, path: bytes, encoding: str, *, may_grow: bool) -> ReadInto:
     """Adds decompression, and then transcoding or conversion of JSON documents to lines, to a reader as needed."""
-    has_explicit_encoding = encoding.partition(ERRORS)[0] not in ("", "utf-8", DOCUMENTS)
+    has_explicit_encoding = encoding.partition(ERROR_HANDLER_SEPARATOR)[0] not in ("", "utf-8", DOCUMENTS)
     if kind_of(packing) in READABLE or (packing in UNICODE and not has_explicit_encoding):
         read = Decompressor(read, packing, path, may_grow=may_grow, looks=not has_explicit_encoding).readinto
     if encoding == DOCUMENTS:
@@ -356,7 +356,7 @@ def _text_reader(read: Reading, packing: str, path: bytes, encoding: str, *, may
     return _Recoder(read, encoding, path, may_grow=may_grow).readinto if encoding else read
 
 
-def planned_text(fd: int, file: Planned, encoding: str = "") -> Reading:
+def planned_text(fd: int, file: PlannedInput, encoding: str = "") -> ReadInto:
     """Returns a reader of an open input's decoded text, which stops at the size that the file had at planning.
 
     For a log that a stream follows, leading NUL bytes are skipped, as the stream also skips them.
@@ -372,8 +372,8 @@ def planned_text(fd: int, file: Planned, encoding: str = "") -> Reading:
 
 
 def planned_decompressor(
-    fd: int, file: Planned, encoding: str, *, may_be_cut: bool, is_start: bool = True
-) -> tuple[Reading, Decompressor | None]:
+    fd: int, file: PlannedInput, encoding: str, *, may_be_cut: bool, is_start: bool = True
+) -> tuple[ReadInto, Decompressor | None]:
     """Returns a reader like :func:`planned_text`, and its decompressor, or None unless that is the only layer."""
     if encoding or file.is_growing or is_followed_log(file) or not memory_of(file.packing):
         return planned_text(fd, file, encoding), None
@@ -382,7 +382,7 @@ def planned_decompressor(
     return decompressor.readinto, decompressor
 
 
-def small_text(file: Planned, path: bytes, limit: int) -> bytes | None:
+def small_text(file: PlannedInput, path: bytes, limit: int) -> bytes | None:
     """Returns the text of a small compressed file, at a fraction of the fixed cost of a :class:`Decompressor`.
 
     Returns None unless the file is valid, and its text needs no further decoding and is shorter than ``limit``. The
@@ -396,7 +396,7 @@ def small_text(file: Planned, path: bytes, limit: int) -> bytes | None:
     data = read_unchanged(path, file.state.size, file.state)
     if not data or (data.startswith(b"\x1f\x8b\x08\x04") and not data.endswith(bytes(4))):  # perhaps truncated BGZF
         return None
-    new_frame, errors = _frame_of(file.packing, WINDOW_FREE)
+    new_frame, errors = _frame_decompressor_factory(file.packing, DEFAULT_WINDOW_LIMIT)
     text = b""
     while data:
         frame = new_frame()
@@ -413,13 +413,13 @@ def small_text(file: Planned, path: bytes, limit: int) -> bytes | None:
     return None if unicode_of(head) or head.startswith(b"\x1f\x8b") or content_of(b"", head) in TABLES else text
 
 
-def is_followed_log(file: Planned) -> bool:
+def is_followed_log(file: PlannedInput) -> bool:
     """Whether an input is a text file that a stream follows, and must be read by the stream's rules."""
     is_followed = file.is_growing if file.state is None else file.state.mtime_ns == GROWS  # inference drops the state
     return is_followed and not file.raw
 
 
-def _without_padding(read: Reading) -> Reading:
+def _without_padding(read: ReadInto) -> ReadInto:
     """Returns a reader that skips the NUL bytes at the start of the text."""
     has_begun = False
 
@@ -436,7 +436,7 @@ def _without_padding(read: Reading) -> Reading:
     return read_text
 
 
-def _complete_lines(read: Reading) -> Reading:
+def _complete_lines(read: ReadInto) -> ReadInto:
     """Returns a reader that omits the text after the last newline. It buffers one line in memory."""
     # The first `complete_bytes` bytes of `pending` are complete lines.
     pending = bytearray()
@@ -449,7 +449,7 @@ def _complete_lines(read: Reading) -> Reading:
                 return 0
             pending.extend(view[:count])
             complete_bytes = pending.rfind(b"\n", len(pending) - count) + 1
-            if len(pending) > _HELD_LINE_MAX:
+            if len(pending) > _BUFFERED_LINE_MAX:
                 raise BudgetError("a growing compressed file has a line of more than 64 MiB: decompress the file first")
         count = min(complete_bytes, len(view))
         view[:count] = pending[:count]
@@ -460,7 +460,7 @@ def _complete_lines(read: Reading) -> Reading:
     return read_lines
 
 
-def _with_line_feeds(read: Reading) -> Reading:
+def _with_line_feeds(read: ReadInto) -> ReadInto:
     """Returns a reader that converts CR and CR LF line endings to LF."""
     is_after_cr = False
 
@@ -480,7 +480,7 @@ def _with_line_feeds(read: Reading) -> Reading:
 class _Source:
     """A file-like view of the compressed bytes for the libraries. It counts the bytes, and detects truncated BGZF."""
 
-    def __init__(self, read: Reading) -> None:
+    def __init__(self, read: ReadInto) -> None:
         self._read = read
         self.total = 0
         self._tail: bytes | None = b""  # the last bytes, as long as the data may be BGZF
@@ -528,8 +528,8 @@ class _Frames:
 
     def __init__(self, source: _Source, make: Callable[[], Any], mark: bytes) -> None:
         self._source = source
-        self._make = make
-        self._mark = mark
+        self._new_decompressor = make
+        self._magic = mark
         self._frame: Any = None
         self._data = b""
         # The first bytes of the current frame.
@@ -546,8 +546,8 @@ class _Frames:
                 self._data = self._next_frame(b"" if self._frame is None else self._frame.unused_data or b"")
                 if not self._data:
                     return 0
-                if not self._mark.startswith(self._data[: len(self._mark)]):
-                    raise _OtherBytesError
+                if not self._magic.startswith(self._data[: len(self._magic)]):
+                    raise _TrailingBytesError
                 self.head = self._data[:HEAD_BYTES]
                 self._frame = self._new_frame()
             elif self._frame.needs_input:
@@ -563,7 +563,7 @@ class _Frames:
                 raise EOFError
 
     def _new_frame(self) -> Any:
-        return self._make()
+        return self._new_decompressor()
 
     def _next_frame(self, data: bytes) -> bytes:
         """Skips zero padding, as in xz files and on tapes.
@@ -582,7 +582,7 @@ class _ZstdFrames(_Frames):
 
     def __init__(self, source: _Source, make: Callable[..., Any]) -> None:
         super().__init__(source, make, b"")
-        self._make_with = make
+        self._new_with_dictionary = make
         self._dictionary: Any = None
 
     @property
@@ -597,7 +597,7 @@ class _ZstdFrames(_Frames):
             from mrcore.formats.codecs.zstd_dictionary import DictionaryFrame
 
             return DictionaryFrame(_zstd_library(), self._use_dictionary)
-        return self._make_with(self._dictionary)
+        return self._new_with_dictionary(self._dictionary)
 
     def _use_dictionary(self, dictionary: Any) -> None:
         self._dictionary = dictionary
@@ -620,7 +620,7 @@ def _open_gzip(source: _Source) -> tuple[Any, _Errors]:
         return reader, (OSError, zlib.error)
 
 
-def _frame_of(kind: str, window: int) -> tuple[Callable[[], Any], _Errors]:
+def _frame_decompressor_factory(kind: str, window: int) -> tuple[Callable[[], Any], _Errors]:
     """Returns a factory of single-frame decompressors for a format, and the exception classes that they raise."""
     match kind:
         case "gzip":
@@ -636,7 +636,7 @@ def _frame_of(kind: str, window: int) -> tuple[Callable[[], Any], _Errors]:
         case "xz" | "lzma":
             from lzma import LZMADecompressor, LZMAError
 
-            return lambda: LZMADecompressor(memlimit=window + _BESIDE_WINDOW), (LZMAError,)
+            return lambda: LZMADecompressor(memlimit=window + _DECOMPRESSOR_OVERHEAD), (LZMAError,)
         case "lz4":
             from lz4.frame import LZ4FrameDecompressor
 
@@ -667,7 +667,7 @@ class _GzipMember:
         import zlib
 
         self._reader = zlib.decompressobj(bits)
-        self._left = b""
+        self._unconsumed = b""
         self.needs_input = True
 
     @property
@@ -679,9 +679,9 @@ class _GzipMember:
         return self._reader.unused_data
 
     def decompress(self, data: bytes, max_length: int) -> bytes:
-        text = self._reader.decompress(self._left + data, max_length)
-        self._left = self._reader.unconsumed_tail
-        self.needs_input = not self._left and len(text) < max_length
+        text = self._reader.decompress(self._unconsumed + data, max_length)
+        self._unconsumed = self._reader.unconsumed_tail
+        self.needs_input = not self._unconsumed and len(text) < max_length
         return text
 
 
@@ -739,16 +739,16 @@ def without_guess(source: Input) -> Input:
 
 
 @contextlib.contextmanager
-def open_packed(source: Input) -> Iterator[int]:
+def open_raw_input(source: Input) -> Iterator[int]:
     """Opens an input and yields a descriptor for its raw bytes, without decompression."""
     with open_input(source.path, source.state) as fd, reading(source.path):
         yield fd
 
 
 @contextlib.contextmanager
-def open_text(source: Input, encoding: str = "") -> Iterator[Reading]:
+def open_text(source: Input, encoding: str = "") -> Iterator[ReadInto]:
     """Opens an input and yields a reader of its decompressed UTF-8 text, from the start."""
-    with open_packed(source) as fd:
+    with open_raw_input(source) as fd:
         yield planned_text(fd, without_guess(source), encoding)
 
 
@@ -777,9 +777,9 @@ def open_head(source: Input, size_min: int, encoding: str = "") -> Iterator[Head
     decompressor = None
     with contextlib.ExitStack() as opened:
         if memory_of(source.packing) and not (is_stream or encoding or is_followed_log(source)):  # may be truncated
-            fd = opened.enter_context(open_packed(source))
+            fd = opened.enter_context(open_raw_input(source))
             decompressor = Decompressor(reader_of(fd), source.packing, source.path, may_grow=True)
-            read: Reading = decompressor.readinto
+            read: ReadInto = decompressor.readinto
         else:
             text_context = _open_stream_head(source, size_min, encoding) if is_stream else open_text(source, encoding)
             read = opened.enter_context(text_context)
@@ -791,18 +791,18 @@ def open_head(source: Input, size_min: int, encoding: str = "") -> Iterator[Head
             if size >= size_min and lines_end:
                 break
         truncation_error = (
-            str(decompressor.damaged(EOFError())) if decompressor is not None and decompressor.is_cut else ""
+            str(decompressor.to_input_error(EOFError())) if decompressor is not None and decompressor.is_cut else ""
         )
-        is_whole = not count and not (is_stream and not streams.look(source.path, 0).is_whole)
+        is_whole = not count and not (is_stream and not streams.peek_pipe(source.path, 0).is_whole)
         if truncation_error or not is_whole:
             size = text.truncate(lines_end)
         yield Head(text.fileno(), size, is_whole, truncation_error)
 
 
 @contextlib.contextmanager
-def _open_stream_head(source: Input, size_min: int, encoding: str, *, line: bool = True) -> Iterator[Reading]:
+def _open_stream_head(source: Input, size_min: int, encoding: str, *, line: bool = True) -> Iterator[ReadInto]:
     """Yields a reader of the text in the first bytes of a stream, without consuming them: the job reads them again."""
-    stream = streams.look(source.path, max(size_min, HEAD_BYTES), line=line)
+    stream = streams.peek_pipe(source.path, max(size_min, HEAD_BYTES), line=line)
     read = io.BytesIO(stream.head).readinto
     packing = "" if source.raw else packing_of_rows(source.path, stream.head[:HEAD_BYTES])
     if not packing and not encoding:
@@ -822,7 +822,7 @@ def _open_stream_head(source: Input, size_min: int, encoding: str, *, line: bool
 
 
 @contextlib.contextmanager
-def open_start(source: Input, stream_bytes: int) -> Iterator[Reading]:
+def open_start(source: Input, stream_bytes: int) -> Iterator[ReadInto]:
     """Yields a reader of an input's text from the start, which treats truncated compressed data as the end.
 
     Args:
@@ -840,13 +840,13 @@ def open_start(source: Input, stream_bytes: int) -> Iterator[Reading]:
     if (small := small_text(source, source.path, min(stream_bytes, _SMALL_FILE))) is not None:
         yield io.BytesIO(small).readinto
         return
-    with open_packed(source) as fd:
+    with open_raw_input(source) as fd:
         read = reader_of(fd)
         is_compressed = memory_of(source.packing) > 0
         yield Decompressor(read, source.packing, source.path, may_grow=True).readinto if is_compressed else read
 
 
-def reader_of(fd: int, state: FileState | None = None) -> Reading:
+def reader_of(fd: int, state: FileState | None = None) -> ReadInto:
     """Returns a reader from the descriptor's current position to the end of the file, or to ``state.size`` if given."""
     if state is None:
         return reader_from(fd) or (lambda view: os.readv(fd, [view]))

@@ -31,7 +31,7 @@ class HadoopBlocks:
         self._decompress = _snappy if codec == "snappy" else _lz4
         self._data = bytearray()
         self._text = memoryview(b"")
-        self._left = 0  # uncompressed bytes remaining in the current block
+        self._block_remaining = 0  # uncompressed bytes remaining in the current block
 
     def readinto(self, view: memoryview) -> int:
         """Decompresses into the buffer. Returns the number of bytes written, or 0 at the end.
@@ -41,28 +41,30 @@ class HadoopBlocks:
             ValueError: the data is corrupt.
         """
         while not self._text:
-            if not self._has(4):
-                if self._data or self._left:
+            if not self._fill_to(4):
+                if self._data or self._block_remaining:
                     raise EOFError
                 return 0
             size = int.from_bytes(self._data[:4], "big")
-            if not self._left:
-                self._left = size
+            if not self._block_remaining:
+                self._block_remaining = size
                 del self._data[:4]
                 continue
             if not 0 < size <= CHUNK_MAX:
                 raise ValueError(f"invalid chunk size of {size:,} bytes")
-            if not self._has(4 + size):
+            if not self._fill_to(4 + size):
                 raise EOFError
-            self._text = memoryview(self._decompress(bytes(self._data[4 : 4 + size]), min(self._left, CHUNK_MAX)))
-            self._left -= len(self._text)
+            self._text = memoryview(
+                self._decompress(bytes(self._data[4 : 4 + size]), min(self._block_remaining, CHUNK_MAX))
+            )
+            self._block_remaining -= len(self._text)
             del self._data[: 4 + size]
         count = min(len(view), len(self._text))
         view[:count] = self._text[:count]
         self._text = self._text[count:]
         return count
 
-    def _has(self, size: int) -> bool:
+    def _fill_to(self, size: int) -> bool:
         """Reads until at least ``size`` bytes are buffered. Returns False if the input ends first."""
         while len(self._data) < size and (more := self._read()):
             self._data += more

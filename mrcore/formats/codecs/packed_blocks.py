@@ -14,14 +14,14 @@ import struct
 from mrcore.base.tuples import NamedTuple
 from mrcore.errors import InputError, suppress_unless_outage
 from mrcore.formats.codecs.compressed import HEAD_BYTES, kind_of, unicode_of
-from mrcore.formats.codecs.decompression import Decompressor, open_packed, reader_of
+from mrcore.formats.codecs.decompression import Decompressor, open_raw_input, reader_of
 from mrcore.formats.codecs.zstd_dictionary import DICTIONARY_FRAME
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.formats.discovery.inputs import Input
 
-APART = 256 << 10
+SPLIT_POINT_DISTANCE_MIN = 256 << 10
 """The minimum distance between two split points, in uncompressed bytes."""
 
 # A BGZF header: magic and flags; length, name and size of the extra field; offset of the last byte.
@@ -50,7 +50,7 @@ def find_entries(source: Input) -> list[Entry]:
     file_offset = 0
     text_offset = 0
     blocks = 0
-    with open_packed(source) as fd:
+    with open_raw_input(source) as fd:
         while file_offset < source.size:
             block_size = measure_block(fd, file_offset, source.size)
             if block_size is None:
@@ -58,7 +58,7 @@ def find_entries(source: Input) -> list[Entry]:
             file_offset = file_offset + block_size.packed
             text_offset = text_offset + block_size.text
             blocks += block_size.text > 0
-            if text_offset >= entries[-1].text + APART:
+            if text_offset >= entries[-1].text + SPLIT_POINT_DISTANCE_MIN:
                 entries.append(Entry(file_offset, text_offset))
         if file_offset != source.size or blocks < 2 or _is_recoded(fd, source):
             return []

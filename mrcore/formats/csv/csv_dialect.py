@@ -17,9 +17,9 @@ import msgspec
 from mrcore.base.notes import note
 from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BadRecordError, UsageError, shown
-from mrcore.formats.codecs.compressed import has_packed_name
+from mrcore.formats.codecs.compressed import has_compressed_suffix
 from mrcore.formats.codecs.decompression import CR_LINES
-from mrcore.formats.csv.csv_header import Split, behind_lines, header_in, reader_of, sep_line
+from mrcore.formats.csv.csv_header import Split, offset_after_lines, header_in, reader_of, sep_line
 from mrcore.formats.csv.csv_layout import Layout, find_delimiter, find_layout
 from mrcore.formats.csv.csv_records import first_lines
 from mrcore.formats.row_form import BOM, Csv
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
 _FAULTS_MAX = 200  # a trial parse stops after this many errors
-_IMPLIED = {b".csv": ",", b".tsv": "\t", b".tab": "\t"}
+_DELIMITER_BY_SUFFIX = {b".csv": ",", b".tsv": "\t", b".tab": "\t"}
 _HASH_COMMENTS = {"comment": "#", "keeps_complete_rows": True}
 # Matches a TSV header whose quotes prove that the writer uses quoting. A quoted name with both a TAB and an LF is more
 # likely two rows.
@@ -119,7 +119,7 @@ def stated_form(options: CsvOptions, paths: Sequence[bytes]) -> Csv:
     return Csv(
         names=names,
         nulls=options.nulls,
-        encoding=_checked(options.encoding, options.errors),
+        encoding=_normalize_encoding(options.encoding, options.errors),
         fills=bool(options.fill),
         skip_lines=skip_lines,
         lazy_quotes=bool(options.lazy_quotes),
@@ -131,11 +131,11 @@ def stated_form(options: CsvOptions, paths: Sequence[bytes]) -> Csv:
 
 def _suffix_of(name: bytes) -> bytes:
     """Returns the lower-case suffix of a file name, ignoring a compression suffix."""
-    plain = os.path.splitext(name)[0] if has_packed_name(name) else name
+    plain = os.path.splitext(name)[0] if has_compressed_suffix(name) else name
     return b"." + plain.lower().rpartition(b".")[2]
 
 
-def _checked(encoding: str, errors: str) -> str:
+def _normalize_encoding(encoding: str, errors: str) -> str:
     """Validates an encoding and returns its canonical name with its error handler, or empty for strict UTF-8.
 
     UTF-8 with a byte order mark and ASCII count as UTF-8.
@@ -162,7 +162,7 @@ def detect(form: Csv, options: CsvOptions, texts: Sequence[Text], names: Collect
     form = msgspec.structs.replace(form, is_tolerant=True)
     initial_form = form
     first = next((text for text in texts if b"\n" in text.head.strip()), texts[0])
-    start = behind_lines(first.head, len(BOM) if first.head.startswith(BOM) else 0, form.skip_lines)
+    start = offset_after_lines(first.head, len(BOM) if first.head.startswith(BOM) else 0, form.skip_lines)
     if start < 0:
         return Detection(form, first)
     header_in(first.head, first.path, form, is_whole=True)  # raises if the file is not CSV
@@ -174,7 +174,7 @@ def detect(form: Csv, options: CsvOptions, texts: Sequence[Text], names: Collect
     if options.delimiter is None and not declared_delimiter:
         has_header = options.header in (None, True) and options.skip_lines is None
         suffixes = {_suffix_of(text.path) for text in texts}
-        suffix_delimiter = _IMPLIED.get(suffixes.pop(), "") if len(suffixes) == 1 else ""
+        suffix_delimiter = _DELIMITER_BY_SUFFIX.get(suffixes.pop(), "") if len(suffixes) == 1 else ""
         delimiter, other_delimiter = find_delimiter(lines, Split.of(form), suffix_delimiter, has_header=has_header)
     if options.delimiter is None and delimiter not in (form.quote, form.escape, form.comment):
         form = with_detected(form, delimiter=delimiter)
@@ -197,15 +197,15 @@ def detect(form: Csv, options: CsvOptions, texts: Sequence[Text], names: Collect
     form = _with_layout(form, options, layout, lines)
     # Refine the dialect by parsing each sample.
     for text in texts:
-        form = _by_trial(form, options, text)
+        form = _refine_by_trial(form, options, text)
     if initial_form.quote and not form.quote and form.delimiter == "\t":  # the layout mistook stray quotes for quoting
         return detect(with_detected(initial_form, quote=""), options, texts, names)
     return Detection(form, first, layout, form.skip_lines + bool(declared_delimiter), other_delimiter)
 
 
-def detect_own(form: Csv, options: CsvOptions, texts: Sequence[Text]) -> Csv:
+def detect_part_file_dialect(form: Csv, options: CsvOptions, texts: Sequence[Text]) -> Csv:
     """Detects the dialect of mrcore's own part files, which differ from plain CSV at most in their delimiter."""
-    if options.delimiter is None and _suffix_of(texts[0].path) not in _IMPLIED and form.quote != "\t":
+    if options.delimiter is None and _suffix_of(texts[0].path) not in _DELIMITER_BY_SUFFIX and form.quote != "\t":
         commas = msgspec.structs.replace(form, is_tolerant=True)  # the wrong delimiter may give duplicate names
         tabs = msgspec.structs.replace(commas, delimiter="\t")
         has_tabs = re.match(rb'(?>"[^"]*+"|[^"\t\n])*+\t', texts[0].head) is not None  # in the header, outside quotes
@@ -226,7 +226,7 @@ def _lines_of(text: Text, start: int, form: Csv) -> list[str]:
 
 def layout_of(text: Text, form: Csv) -> Layout:
     """Detects the layout of an additional file, which may have its own header and title lines."""
-    start = behind_lines(text.head, len(BOM) if text.head.startswith(BOM) else 0, form.skip_lines)
+    start = offset_after_lines(text.head, len(BOM) if text.head.startswith(BOM) else 0, form.skip_lines)
     if start < 0:
         return Layout()
     user_form = form if not form.keeps_complete_rows else msgspec.structs.replace(form, comment="")
@@ -304,7 +304,7 @@ class _Trial(NamedTuple):
         return len(self.faults), -self.end if len(self.faults) >= _FAULTS_MAX else 0
 
 
-def _try(form: Csv, text: Text) -> _Trial:
+def _trial_parse(form: Csv, text: Text) -> _Trial:
     """Parses a sample with a candidate dialect, resuming after each error, and returns the errors and the row count."""
     head = text.head
     faults = list[str]()
@@ -331,12 +331,12 @@ def _try(form: Csv, text: Text) -> _Trial:
 
 
 def _count_faults(form: Csv, texts: Sequence[Text]) -> int:
-    return sum(len(_try(form, text).faults) for text in texts)
+    return sum(len(_trial_parse(form, text).faults) for text in texts)
 
 
-def _by_trial(form: Csv, options: CsvOptions, text: Text) -> Csv:
+def _refine_by_trial(form: Csv, options: CsvOptions, text: Text) -> Csv:
     """Tries variations of a dialect, and returns the one that parses the sample with the fewest errors."""
-    best = _try(form, text)
+    best = _trial_parse(form, text)
     candidates: list[dict[str, Any]] = []
     if "many fields" in best.faults or "unnamed" in best.faults:  # later rows have values in the edge columns
         candidates += [dict.fromkeys(names, 0) for names in (("leading",), ("trailing",), ("leading", "trailing"))]
@@ -348,7 +348,8 @@ def _by_trial(form: Csv, options: CsvOptions, text: Text) -> Csv:
         candidates.append({"escape": "\\", "lazy_quotes": bool(options.lazy_quotes)})
     if is_tsv and b'"' in text.head:
         is_escaped = any(
-            "escape" in candidate and not _try(_changed(form, candidate), text).faults for candidate in candidates
+            "escape" in candidate and not _trial_parse(_changed(form, candidate), text).faults
+            for candidate in candidates
         )
         if not is_escaped and (tsv_form := _quoting_of_tsv(form, text)) is not None:
             return tsv_form
@@ -356,10 +357,10 @@ def _by_trial(form: Csv, options: CsvOptions, text: Text) -> Csv:
         candidates += [{"lazy_quotes": True}, {"quote": "", "lazy_quotes": False}]
     for change in candidates:
         changed = _changed(form, change)
-        if (trial := _try(changed, text)).badness < best.badness:
+        if (trial := _trial_parse(changed, text)).badness < best.badness:
             if not trial.faults:
                 return changed
-            return _by_trial(changed, options, text)
+            return _refine_by_trial(changed, options, text)
     is_undecided = is_tsv and not form.escape and "quote" not in form.detected
     return with_detected(form, lazy_quotes=True) if is_undecided else form
 
@@ -371,8 +372,8 @@ def _quoting_of_tsv(form: Csv, text: Text) -> Csv | None:
     """
     detected = (*[name for name in form.detected if name not in ("lazy_quotes", "quote")], "quote")
     quoted = msgspec.structs.replace(form, lazy_quotes=False, detected=detected)
-    strict = _try(quoted, text)
-    bare = _try(msgspec.structs.replace(form, quote=""), text)
+    strict = _trial_parse(quoted, text)
+    bare = _trial_parse(msgspec.structs.replace(form, quote=""), text)
     header = header_in(text.head, text.path, quoted, is_whole=True)
     if not strict.faults and header is not None and b'"' in header.line and re.fullmatch(_QUOTED_NAMES, header.line):
         return quoted
@@ -383,14 +384,14 @@ def _quoting_of_tsv(form: Csv, text: Text) -> Csv | None:
                 "write --quote ''"
             )
             return quoted
-        if _are_lines_of_values(text.head[header.end if header else 0 :], strict.rows, bare.rows):
+        if _has_multiline_values(text.head[header.end if header else 0 :], strict.rows, bare.rows):
             return quoted
     if not bare.faults and (strict.faults or bare.rows > strict.rows + (not text.is_whole)):
         return _changed(form, {"quote": "", "lazy_quotes": False})
     return quoted if bare.badness > strict.badness and not strict.faults else None
 
 
-def _are_lines_of_values(rows: bytes, count: int, lines: int) -> bool:
+def _has_multiline_values(rows: bytes, count: int, lines: int) -> bool:
     """Whether a TSV sample has multi-line quoted values, even though each line also parses as a complete row.
 
     Args:
@@ -419,7 +420,7 @@ def describe(form: Csv, *, only_detected: bool = False) -> dict[str, str | int |
     """Returns the settings in which a dialect differs from plain CSV, keyed by their user-facing names."""
     plain = Csv()
     settings = {}
-    for field, name in _SHOWN.items():
+    for field, name in _DISPLAY_NAMES.items():
         if (value := getattr(form, field)) != getattr(plain, field) and (field in form.detected or not only_detected):
             settings[name] = value
     if "names" in form.detected:
@@ -439,7 +440,7 @@ def show_dialect(settings: Mapping[str, object]) -> str:
     return ", ".join([f"{name}={value!r}" for name, value in settings.items()])
 
 
-_SHOWN = {
+_DISPLAY_NAMES = {
     "delimiter": "delimiter", "quote": "quote", "escape": "escape", "lazy_quotes": "lazy_quotes", "comment": "comment",
     "skip_spaces": "skip_spaces", "decimal": "decimal", "thousands": "thousands", "encoding": "encoding",
     "skip_lines": "skip_lines", "title_lines": "lines above the header", "leading": "empty columns at the left",

@@ -156,7 +156,7 @@ def header_in(head: bytes, path: bytes, form: Csv, *, is_whole: bool) -> Header 
         return _own_or_implied(head, path, form, is_whole=is_whole)
     if encoding := utf_16(head):
         raise BadRecordError(f"the file has text in UTF-16: {shown(path)}: add --encoding {encoding}")
-    offset = behind_lines(head, len(BOM) if head.startswith(BOM) else 0, form.skip_lines)
+    offset = offset_after_lines(head, len(BOM) if head.startswith(BOM) else 0, form.skip_lines)
     if offset < 0:
         return Header(form.names or (), len(head)) if is_whole else None
     if form.is_tolerant:
@@ -179,10 +179,10 @@ def header_in(head: bytes, path: bytes, form: Csv, *, is_whole: bool) -> Header 
             header = _header_at(head, offset, path, form, is_whole=is_whole)
             if header is None:
                 return None
-            names = _checked(header, path, form).names if form.is_tolerant else header.names
+            names = _with_unique_names(header, path, form).names if form.is_tolerant else header.names
             is_match = 2 * len(expected_names.intersection(names)) > len(expected_names)
             if (is_match and len(header.names) >= len(expected_names)) or not (expected_names or is_comment):
-                return _checked(header._replace(title=title), path, form)
+                return _with_unique_names(header._replace(title=title), path, form)
             first_candidate = first_candidate or (None if is_comment else header)
             title = title or line.rstrip()
             if not is_comment and not line.startswith(b"#") and line.strip(form.delimiter.encode() + b" \r\n"):
@@ -198,7 +198,7 @@ def header_in(head: bytes, path: bytes, form: Csv, *, is_whole: bool) -> Header 
         offset = end
     if not is_whole and offset >= len(head) and (first_candidate is None or line_count <= form.title_lines):
         return None
-    return Header((), len(head)) if first_candidate is None else _checked(first_candidate, path, form)
+    return Header((), len(head)) if first_candidate is None else _with_unique_names(first_candidate, path, form)
 
 
 def _own_or_implied(head: bytes, path: bytes, form: Csv, *, is_whole: bool) -> Header | None:
@@ -242,7 +242,7 @@ def _header_at(head: bytes, offset: int, path: bytes, form: Csv, *, is_whole: bo
     return Header(tuple(names[leading:end]), text.tell(), line.rstrip(b"\r\n"), leading)
 
 
-def _checked(header: Header, path: bytes, form: Csv) -> Header:
+def _with_unique_names(header: Header, path: bytes, form: Csv) -> Header:
     """Returns the header with duplicate names numbered. Raises ``BadRecordError`` for them unless ``is_tolerant``."""
     used_names = set(header.names)
     unique_names = dict[str, None]()
@@ -266,7 +266,7 @@ def _checked(header: Header, path: bytes, form: Csv) -> Header:
     return header._replace(names=tuple(unique_names), renamed=tuple(renamed))
 
 
-def hint(names: Sequence[str], form: Csv) -> str:
+def delimiter_hint(names: Sequence[str], form: Csv) -> str:
     """Returns a hint to append to an error if the only column name contains another likely delimiter, else empty."""
     candidates = (
         [delimiter for delimiter in DELIMITERS + ":" if delimiter != form.delimiter and delimiter in names[0]]
@@ -295,7 +295,7 @@ def utf_16(head: bytes) -> str:
     return "utf-16-le" if any(even) else "utf-16-be"
 
 
-def behind_lines(text: bytes, offset: int, count: int) -> int:
+def offset_after_lines(text: bytes, offset: int, count: int) -> int:
     """Skips ``count`` lines from ``offset`` and returns the new offset, or -1 if the text has fewer lines."""
     for _ in range(count):
         offset = text.find(b"\n", offset) + 1

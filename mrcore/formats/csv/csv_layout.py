@@ -23,7 +23,7 @@ from mrcore.formats.csv.csv_records import (
     has_quoted_numbers,
     is_row,
     is_sentence,
-    is_value,
+    is_number_or_time,
     kind_of,
     names_numbers,
     resembles_rows,
@@ -147,7 +147,7 @@ def find_layout(lines: Sequence[str], split: Split, names: Sequence[str] | None,
     is_like_rows = resembles_rows(header, rows)
     is_proven = names_numbers(header, rows)
     has_outliers = are_outliers(header, rows)
-    has_labels = (has_outliers or are_years(header.cells)) and not all(map(is_value, header.cells))
+    has_labels = (has_outliers or are_years(header.cells)) and not all(map(is_number_or_time, header.cells))
     # mrcore quotes every field of a row that equals the header. That does not distinguish the two if the header is
     # fully quoted as well.
     may_equal_row = _is_own_header(header, split) and not re.sub(r'"[^"]*"', "", header.text).strip(",\t\n")
@@ -237,7 +237,7 @@ def _find_header(records: Sequence[Record], split: Split) -> tuple[int, int]:
     start = 0
     table = list(records)
     if sentences or width == 1 or not has_one_width(records):  # otherwise no line is a comment
-        start = _behind_comments(records, end, sentences, width, used_columns)
+        start = _skip_leading_comments(records, end, sentences, width, used_columns)
         table = [record for record in records[start:] if not record.has_hash or record is records[start]]
     candidates = table[: TITLE_LINES_MAX + sum(record.has_hash for record in table)]
     for filled_min in (used_columns, max(2, used_columns - 1)):  # a column of row labels may have no name
@@ -258,7 +258,7 @@ def _find_header(records: Sequence[Record], split: Split) -> tuple[int, int]:
     return start, 0
 
 
-def _behind_comments(
+def _skip_leading_comments(
     records: Sequence[Record], end: int, sentences: Sequence[Record], width: int, used_columns: int
 ) -> int:
     """Returns the index of the first record after the leading comments. The header itself may begin with ``#``.

@@ -24,7 +24,7 @@ _LINES = 200
 _BYTES = 64 << 10
 _ROWS = 30  # the number of rows used to classify a column
 # The share of values that makes a column one of numbers or times. The rest allows for footnotes and totals.
-_MOST = 0.7
+_NUMERIC_SHARE_MIN = 0.7
 _PREAMBLE_LINES_MAX = 20  # a longer block of key-value lines counts as a table
 _PLAIN_NUMBER = r"[-+]?(?:\d+(?:\.\d*|,\d\d?)?|\.\d+)(?:[eE][-+]?\d+)?"  # excludes the ambiguous 1,234
 _ESCAPED = r'\\"[^,;|\t\r\n]'  # a backslash and a quote that do not end a field
@@ -119,7 +119,7 @@ def kind_of(cell: str) -> str:
     """Classifies a field as ``number``, ``time``, ``text`` or ``missing``."""
     if cell.isdecimal():
         return "number"
-    if _is_gap(cell):
+    if _is_missing_or_nan(cell):
         return "missing"
     if not any(map(str.isdecimal, cell)):  # for most files, this avoids compiling the patterns
         return "text"
@@ -128,12 +128,12 @@ def kind_of(cell: str) -> str:
     return "number" if re.fullmatch(_NUMBER, cell) else "text"
 
 
-def is_value(cell: str) -> bool:
+def is_number_or_time(cell: str) -> bool:
     """Whether a field holds a number or a time."""
     return kind_of(cell) in ("number", "time")
 
 
-def _is_gap(cell: str) -> bool:
+def _is_missing_or_nan(cell: str) -> bool:
     return is_missing(cell.encode()) or cell.lower() == "nan"
 
 
@@ -145,21 +145,22 @@ def columns_of(records: Sequence[Record]) -> Iterator[tuple[str, ...]]:
 def _columns_below(record: Record, rows: Sequence[Record], count: int = _ROWS) -> Iterator[list[str]]:
     """Yields the non-missing values of each column in the first ``count`` rows, ignoring repeats of ``record``."""
     for values in columns_of([row for row in rows[:count] if row.cells != record.cells] or rows[:1]):
-        yield [value for value in values if value and not _is_gap(value)]
+        yield [value for value in values if value and not _is_missing_or_nan(value)]
 
 
-def _over_values(record: Record, rows: Sequence[Record]) -> list[str]:
+def _fields_above_numbers(record: Record, rows: Sequence[Record]) -> list[str]:
     """Returns the non-missing fields of a record that lie above columns of numbers or times."""
     return [
         cell
         for cell, values in zip(record.cells, _columns_below(record, rows), strict=False)
-        if not _is_gap(cell) and sum(bool(_LIKE_VALUE.fullmatch(value)) for value in values) > _MOST * len(values)
+        if not _is_missing_or_nan(cell)
+        and sum(bool(_LIKE_VALUE.fullmatch(value)) for value in values) > _NUMERIC_SHARE_MIN * len(values)
     ]
 
 
 def names_numbers(record: Record, rows: Sequence[Record]) -> bool:
     """Whether a record has mostly text above the columns of numbers and times, which proves that it is a header."""
-    cells = _over_values(record, rows)
+    cells = _fields_above_numbers(record, rows)
     return 2 * sum(not _LIKE_VALUE.fullmatch(cell) for cell in cells) > len(cells)
 
 
@@ -169,7 +170,7 @@ def resembles_rows(record: Record, rows: Sequence[Record]) -> bool:
     It does if its fields above columns of numbers and times all look like such values. If there are no such columns, at
     least two of its fields must recur in their columns. This is too weak to prove it a data row; see :func:`is_row`.
     """
-    if cells := _over_values(record, rows or [record]):
+    if cells := _fields_above_numbers(record, rows or [record]):
         return all(map(_LIKE_VALUE.fullmatch, cells))
     return sum(bool(cell) and cell in values for cell, values in zip(record.cells, columns_of(rows), strict=False)) > 1
 
@@ -190,7 +191,7 @@ def is_row(record: Record, rows: Sequence[Record]) -> bool:
     for index, values in enumerate(_columns_below(record, rows or [record])):
         kinds = [*map(kind_of, values)]
         kind = max(("number", "time"), key=kinds.count)
-        if kinds.count(kind) <= _MOST * len(kinds):
+        if kinds.count(kind) <= _NUMERIC_SHARE_MIN * len(kinds):
             continue
         if index >= len(record.cells) or kind_of(cell := record.cells[index]) not in (kind, "missing"):
             return False
@@ -208,10 +209,10 @@ def is_row(record: Record, rows: Sequence[Record]) -> bool:
 def has_quoted_numbers(record: Record, rows: Sequence[Record]) -> bool:
     """Whether a record quotes a number or a time that its writer would normally not quote, marking it as a name."""
     for index, cell in enumerate(record.cells if '"' in record.text else ()):
-        if not is_value(cell) or "," in cell or not record.is_quoted(cell):  # a comma may need the quotes
+        if not is_number_or_time(cell) or "," in cell or not record.is_quoted(cell):  # a comma may need the quotes
             continue
         below = [(row, row.cells[index]) for row in rows[:_ROWS] if index < len(row.cells)]
-        are_quoted = [row.is_quoted(value) for row, value in below if is_value(value) and "," not in value]
+        are_quoted = [row.is_quoted(value) for row, value in below if is_number_or_time(value) and "," not in value]
         has_bare_cells = any(other and not record.is_quoted(other) for other in record.cells)
         if not any(are_quoted) and (are_quoted or has_bare_cells or not rows):
             return True
@@ -224,13 +225,13 @@ def _is_year(cell: str) -> bool:
 
 def are_years(cells: Sequence[str]) -> bool:
     """Whether the numbers and times among the fields are two or more distinct years."""
-    values = [*filter(is_value, cells)]
+    values = [*filter(is_number_or_time, cells)]
     return len(set(values)) == len(values) > 1 and all(map(_is_year, values))
 
 
 def are_labels(cells: Sequence[str]) -> bool:
     """Whether the numbers and times among the fields look like column labels: several years or consecutive integers."""
-    values = [*filter(is_value, cells)]
+    values = [*filter(is_number_or_time, cells)]
     if len(values) < 2 or not all(value.isdecimal() and len(value) < 10 for value in values):
         return False
     return are_years(values) or all(int(after) == int(before) + 1 for before, after in itertools.pairwise(values))
@@ -238,12 +239,12 @@ def are_labels(cells: Sequence[str]) -> bool:
 
 def are_outliers(record: Record, rows: Sequence[Record]) -> bool:
     """Whether the numbers and times of a record are several ascending ints, each far outside the numbers below it."""
-    labels = [*filter(is_value, record.cells)]
+    labels = [*filter(is_number_or_time, record.cells)]
     ints = [float(label) for label in labels if label.removeprefix("-").isdecimal()]
     if len(ints) < max(2, len(labels)) or ints != sorted(set(ints)):
         return False
     columns = zip(record.cells, _columns_below(record, rows, len(rows)), strict=False)
-    are_far = [_is_far(float(cell), values) for cell, values in columns if values and is_value(cell)]
+    are_far = [_is_far(float(cell), values) for cell, values in columns if values and is_number_or_time(cell)]
     return len(are_far) > 1 and all(are_far)
 
 
@@ -254,7 +255,7 @@ def _is_far(label: float, values: Sequence[str]) -> bool:
     or a logarithmic scale.
     """
     numbers = sorted(float(value.replace(",", ".")) for value in values if re.fullmatch(_PLAIN_NUMBER, value))
-    if len(numbers) < max(1, sum(map(is_value, values))):
+    if len(numbers) < max(1, sum(map(is_number_or_time, values))):
         return False
     nearest = min(max(label, numbers[0]), numbers[-1])
     gap = abs(label - nearest)

@@ -12,7 +12,7 @@ import operator
 import re
 
 from mrcore.errors import UsageError, did_you_mean
-from mrcore.formats.csv.csv_header import Header, fill_row, hint, reader_of
+from mrcore.formats.csv.csv_header import Header, fill_row, delimiter_hint, reader_of
 from mrcore.formats.row_form import Column, check_type
 from mrcore.kernels.formats.csv import IS_CODE, IS_FLOAT, IS_INT, IS_LONG, IS_MISSING, IS_NOT_FINITE, IS_PADDED, IS_TEXT
 from mrcore.kernels.values.columns import Columns
@@ -23,13 +23,13 @@ if TYPE_CHECKING:
 
     from mrcore.formats.row_form import Csv
 
-ODD_CELLS_MAX = 3
+NON_NUMERIC_VALUES_MAX = 3
 """A column with numbers and at most this many distinct other strings was probably meant to be numeric."""
 LIKE_NUMBER = r"[-+\u2212(<>~$€£¥ ]*\d[\d,.' \u00a0\u202f]*[-)%$€£¥ ]*(?: ?[A-Za-z]{1,3})?"
 
 _COLUMNS_AT_ONCE = 500  # columns per parsing pass; each takes 17 KiB in a batch
 _SAFE_DIGITS = 14  # with fewer digits before the point, a float always holds two decimal places
-_KEPT_BYTES = 4 << 20  # the most float text that is retained, to find different spellings of one number
+_FLOAT_TEXT_BYTES_MAX = 4 << 20  # the most float text that is retained, to find different spellings of one number
 
 
 class Sample:
@@ -50,14 +50,14 @@ class Sample:
         for name, kind in types.items():
             if name not in self._examples:
                 raise UsageError(
-                    f"cannot set a type for unknown column: {name!r}{did_you_mean(name, names, hint(names, form)[2:])}"
+                    f"cannot set a type for unknown column: {name!r}{did_you_mean(name, names, delimiter_hint(names, form)[2:])}"
                 )
             check_type(kind)
         self._stated = dict(types)
         self._wanted = self._examples.keys() - self._stated.keys()
         self._separators = dict(zip(names, form.separators_of(list(names)), strict=True))
         self._floats: dict[str, list[bytes]] = {}  # the raw values of each float column, one per line
-        self._room = _KEPT_BYTES
+        self._room = _FLOAT_TEXT_BYTES_MAX
         self.is_whole = True
         self.kept_as_text: dict[str, str] = {}
 
@@ -107,7 +107,7 @@ class Sample:
             self._read(bytes(padded_rows), header, places, 0, is_whole=True, is_cut=False)
 
     @property
-    def is_to_come(self) -> bool:
+    def needs_more_rows(self) -> bool:
         """Whether types remain to be inferred, but no value has been seen yet."""
         return not any(self._examples.values()) and not self._stated.keys() >= {*self.names}
 
@@ -161,7 +161,7 @@ class Sample:
             texts = self.texts_of(name)
             if long_int := next((text for text in texts if re.fullmatch(r"-?[1-9]\d{18,}", text)), ""):
                 self.kept_as_text[name] = f"{long_int} does not fit an int"
-            has_few_texts = len(texts) <= ODD_CELLS_MAX and self.kinds_of(name) & (IS_INT | IS_FLOAT)
+            has_few_texts = len(texts) <= NON_NUMERIC_VALUES_MAX and self.kinds_of(name) & (IS_INT | IS_FLOAT)
             is_like_numbers = has_few_texts or all(map(re.compile(LIKE_NUMBER).fullmatch, texts))
             return Column(name, "string", True, markers=(tuple(texts[:1]) or missing) if is_like_numbers else ())
         bits = self.kinds_of(name)

@@ -22,13 +22,13 @@ from mrcore.formats.csv.csv_dialect import (
     Text,
     describe,
     detect,
-    detect_own,
+    detect_part_file_dialect,
     layout_of,
     numbered_names,
     show_dialect,
     with_detected,
 )
-from mrcore.formats.csv.csv_header import HEADER_BYTES, Header, delimiter_option, header_in, hint, read_header
+from mrcore.formats.csv.csv_header import HEADER_BYTES, Header, delimiter_option, header_in, delimiter_hint, read_header
 from mrcore.formats.csv.csv_sample import Sample
 from mrcore.formats.csv.csv_separators import (
     Separators,
@@ -43,7 +43,7 @@ from mrcore.formats.discovery.inputs import OUTPUT_MANIFEST, sampled
 from mrcore.formats.row_form import BOM, Column
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import open_input, show_input
-from mrcore.storage.inputs.remote_files import is_beside_output, read_at
+from mrcore.storage.inputs.remote_files import sidecar_file_exists, read_at
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -60,7 +60,7 @@ COLUMNS_MAX = 100_000
 _JSON = rb'(?:\[\s*)?\{\s*"(?:[^"\\\n]|\\.)*"\s*:'
 _HTTP_ERROR = rb"(?i)(?:[45]\d\d:? )?(?:(?:entry |page )?not found|forbidden|unauthorized|access denied|bad gateway)\.?"
 # Matches the manifest of an output of counts, pairs or lines, which has neither a header nor quotes.
-_OF_LINES = rb'"verb": "(?:wordcount|ngrams|index|sort)"|"types": \['
+_NON_TABULAR_MANIFEST = rb'"verb": "(?:wordcount|ngrams|index|sort)"|"types": \['
 _MANIFEST_HEAD_BYTES = 16 << 10  # enough for the job description and the first part
 # The bytes sampled to detect spaces after delimiters.
 _SPACED_BYTES = 16 << 10
@@ -96,7 +96,10 @@ def _find_dialect(
     for source in sorted(inputs, key=lambda source: source.path):  # independent of the argument order
         with open_head(source, SAMPLE_BYTES, form.encoding) as text, reading(source.path):
             head = read_at(text.fd, min(SAMPLE_BYTES, text.size), 0)
-            if len(head) == SAMPLE_BYTES and (end := read_header(text.fd, source.path, _any_names(form)).end) > 4096:
+            if (
+                len(head) == SAMPLE_BYTES
+                and (end := read_header(text.fd, source.path, _tolerant_form(form)).end) > 4096
+            ):
                 head = read_at(text.fd, min(SAMPLE_BYTES + end, text.size), 0)
             if head.strip():
                 texts.append(Text(source.path, head, text.is_whole and len(head) == text.size))
@@ -106,11 +109,11 @@ def _find_dialect(
         return msgspec.structs.replace(form, is_tolerant=options.detect)
     if not options.detect:
         if options.header is False and form.names is None:
-            header = header_in(texts[0].head, texts[0].path, _any_names(form), is_whole=True)
+            header = header_in(texts[0].head, texts[0].path, _tolerant_form(form), is_whole=True)
             return msgspec.structs.replace(form, names=numbered_names(len(header.names) if header else 0))
         return form
     if _are_own_parts([text.path for text in texts]):
-        return detect_own(form, options, texts)
+        return detect_part_file_dialect(form, options, texts)
     if (options.header, options.delimiter, options.quote, options.skip_lines) == (None,) * 4:
         for sample in texts:
             _check_is_csv(sample)
@@ -121,7 +124,7 @@ def _find_dialect(
     else:
         separators = find_addresses(form, texts, types)
     place = show_input(detection.text.path) + (" and others" if len(inputs) > 1 else "")
-    for remark in (*_decisions(detection, options, separators), *_doubts(detection, options)):
+    for remark in (*_detection_notes(detection, options, separators), *_ambiguity_notes(detection, options)):
         note(f"{place}: {remark}")
     return with_detected(form, separators=tuple((separators.of_numbers | separators.of_others).items()))
 
@@ -144,7 +147,7 @@ def with_later_decimal_commas(inputs: Sequence[Input], form: Csv, columns: Seque
     return with_detected(form, separators=tuple((current_separators | new_separators).items()))
 
 
-def _decisions(detection: Detection, options: CsvOptions, separators: Separators) -> Iterator[str]:
+def _detection_notes(detection: Detection, options: CsvOptions, separators: Separators) -> Iterator[str]:
     """Yields a note for each way in which files are not read as plain CSV."""
     form = detection.form
     text = detection.text
@@ -174,7 +177,7 @@ def _decisions(detection: Detection, options: CsvOptions, separators: Separators
         )
 
 
-def _doubts(detection: Detection, options: CsvOptions) -> Iterator[str]:
+def _ambiguity_notes(detection: Detection, options: CsvOptions) -> Iterator[str]:
     """Yields a note for each ambiguous feature of the file that is read literally, but may mean something else."""
     form = detection.form
     text = detection.text
@@ -250,7 +253,7 @@ def _ends_lines_in_cr(source: Input, form: Csv) -> bool:
     return re.match(rb"(?>[^\r\n%b]|%b[^%b]*+%b)*+\r+[^\r\n\0]" % (quote, quote, quote, quote), head) is not None
 
 
-def _any_names(form: Csv) -> Csv:
+def _tolerant_form(form: Csv) -> Csv:
     """Returns the dialect in tolerant mode, in which duplicate column names are not an error."""
     return msgspec.structs.replace(form, is_tolerant=True)
 
@@ -272,11 +275,11 @@ def _are_own_parts(paths: Sequence[bytes]) -> bool:
 
 def _is_output_of_rows(manifest: bytes) -> bool:
     """Whether a manifest exists and describes rows, not pairs or lines. An unreadable manifest counts as rows."""
-    if not is_beside_output(manifest):
+    if not sidecar_file_exists(manifest):
         return False
     # The user may lack permission to read the manifest.
     with suppress_unless_outage(InputError), open_input(manifest) as fd, reading(manifest):
-        return re.search(_OF_LINES, read_at(fd, _MANIFEST_HEAD_BYTES, 0)) is None
+        return re.search(_NON_TABULAR_MANIFEST, read_at(fd, _MANIFEST_HEAD_BYTES, 0)) is None
     return True
 
 
@@ -368,8 +371,8 @@ def _find_columns(
                 names = _checked_names(header, source.path)
                 sample = Sample(union or names, form, types)
                 first_path = source.path
-            elif set(header.names) != set(sample.names) and (not union or hint(header.names, form)):
-                raise _other_columns(source.path, header.names, first_path, sample.names, form)
+            elif set(header.names) != set(sample.names) and (not union or delimiter_hint(header.names, form)):
+                raise _column_mismatch_error(source.path, header.names, first_path, sample.names, form)
             if header.title and not has_reported_titles:
                 has_reported_titles = True
                 title = header.title[:80].decode(errors="replace")
@@ -386,7 +389,7 @@ def _find_columns(
                 sample.is_whole &= is_whole and is_all
             else:
                 sample.is_whole = False
-    if may_grow and (sample is None or sample.is_to_come):
+    if may_grow and (sample is None or sample.needs_more_rows):
         raise InputError("no rows yet, so the columns are unknown: give them, as in schema='ts timestamp, user string'")
     if sample is None:
         empty = "no columns: the files are empty: name their columns, with --header, or give other files"
@@ -457,7 +460,7 @@ def _checked_names(header: Header, path: bytes) -> tuple[str, ...]:
     return header.names
 
 
-def _other_columns(
+def _column_mismatch_error(
     path: bytes, names: tuple[str, ...], first: bytes, expected: tuple[str, ...], form: Csv
 ) -> InputError:
     """Returns the error for a file whose columns differ from those of the first file."""
@@ -465,9 +468,9 @@ def _other_columns(
     missing = sorted(set(expected) - set(names), key=expected.index)
     difference = f"has a column {extra[0]!r}" if extra else f"has no column {missing[0]!r}"
     remedy = "read all columns with --union-by-name, read them separately, or give their common columns with --schema"
-    if hint(names, form):
+    if delimiter_hint(names, form):
         remedy = "read each file alone"
-    cause = ", which seems to have another delimiter" if hint(names, form) else ""
+    cause = ", which seems to have another delimiter" if delimiter_hint(names, form) else ""
     return InputError(
         f"files have different columns: {shown(path)} {difference}{cause}, unlike {shown(first)}: {remedy}"
     )

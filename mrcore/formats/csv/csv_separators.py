@@ -13,7 +13,7 @@ import msgspec
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.formats.csv.csv_header import header_in
-from mrcore.formats.csv.csv_sample import LIKE_NUMBER, ODD_CELLS_MAX, Sample
+from mrcore.formats.csv.csv_sample import LIKE_NUMBER, NON_NUMERIC_VALUES_MAX, Sample
 from mrcore.kernels.formats.csv import IS_FLOAT
 
 TYPE_CHECKING = False
@@ -125,7 +125,7 @@ def _is_worth_trying(pair: str, cells: Sequence[str], fits: Sequence[_Fit]) -> b
     if any(fit.pair[0] == pair[0] and not fit.odd_cells for fit in fits):
         return False
     count = sum(_is_number(cell, pair) for cell in cells)
-    return count > 0 and len(cells) - count <= ODD_CELLS_MAX
+    return count > 0 and len(cells) - count <= NON_NUMERIC_VALUES_MAX
 
 
 def _best_of(fits: Sequence[_Fit]) -> _Fit | None:
@@ -134,7 +134,7 @@ def _best_of(fits: Sequence[_Fit]) -> _Fit | None:
     Returns None if it has too many of them, finds no fraction, or ties with the other decimal separator.
     """
     best = min(fits, key=lambda fit: len(fit.odd_cells), default=None)
-    if best is None or not best.has_fraction or len(best.odd_cells) > ODD_CELLS_MAX:
+    if best is None or not best.has_fraction or len(best.odd_cells) > NON_NUMERIC_VALUES_MAX:
         return None
     is_tied = any(fit.pair[0] != best.pair[0] and len(fit.odd_cells) == len(best.odd_cells) for fit in fits)
     return None if is_tied else best

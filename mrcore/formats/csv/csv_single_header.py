@@ -35,7 +35,7 @@ def _numbers_among(names: Sequence[str]) -> set[str]:
     """Returns the column names that look like numbers or times, and would make the header look like a data row."""
     if all(name[:1].isalpha() and " " not in name and "-" not in name for name in names):  # the common case
         return set()
-    from mrcore.formats.csv.csv_records import are_labels, is_value
+    from mrcore.formats.csv.csv_records import are_labels, is_number_or_time
 
     cells = [name.strip() for name in names]
-    return set() if are_labels(cells) else {name for name in names if is_value(name.strip())}
+    return set() if are_labels(cells) else {name for name in names if is_number_or_time(name.strip())}

@@ -13,13 +13,14 @@ _BLANK = rb"[ \n\v\f]|\xc2[\x85\xa0]|\xe2\x80[\x80-\x8b\xa8\xa9\xaf]|\xe3\x80\x8
 _SIGN = rb"[=+\-@\t\r]|\xef\xbc[\x9d\x8b\x8d\xa0]"
 _FORMULA = re.compile(rb"(?>%s)*+(?:%s)" % (_BLANK, _SIGN))
 _NUMBER = re.compile(rb"-(?:(?:[0-9]++\.?[0-9]*+|\.[0-9]++)(?:[eE][+-]?[0-9]++)?|inf)")
-_DOUBTFUL = rb"(?<![^%(ends)s])(?:%(quoted)s[ \v\f=+\-@\t\r\"\xc2\xe2\xe3\xef](?<![%(ends)s])[^%(ends)s]*+)"
+_CANDIDATE_FIELD = rb"(?<![^%(ends)s])(?:%(quoted)s[ \v\f=+\-@\t\r\"\xc2\xe2\xe3\xef](?<![%(ends)s])[^%(ends)s]*+)"
 """Matches fields that may be formulas. It also matches all quoted fields, so that a search never starts inside one."""
 _QUOTED = rb'"[^"]*+(?>""[^"]*+)*+"|'
 _CELLS = {
-    "csv": _DOUBTFUL % {b"ends": rb",\n", b"quoted": _QUOTED},
-    "tabs": _DOUBTFUL % {b"ends": rb"\t\n", b"quoted": _QUOTED},
-    "tsv": _DOUBTFUL % {b"ends": rb"\t\n\r", b"quoted": b""},  # pairs have no quotes, and a CR in them begins a row
+    "csv": _CANDIDATE_FIELD % {b"ends": rb",\n", b"quoted": _QUOTED},
+    "tabs": _CANDIDATE_FIELD % {b"ends": rb"\t\n", b"quoted": _QUOTED},
+    # Pairs have no quotes, and a CR in them begins a row.
+    "tsv": _CANDIDATE_FIELD % {b"ends": rb"\t\n\r", b"quoted": b""},
 }
 
 
@@ -33,8 +34,8 @@ class FormulaEscaper:
     def __init__(self, form: str) -> None:
         self._cells = re.compile(_CELLS[form])
         self._has_quotes = form != "tsv"
-        self._held = bytearray()
-        self._is_inside = False  # whether the text so far ends inside quotes
+        self._partial_row = bytearray()
+        self._is_in_quotes = False  # whether the text so far ends inside quotes
 
     def feed(self, piece: bytes | memoryview) -> bytes:
         """Returns the escaped rows that this piece completes, and buffers the rest."""
@@ -42,17 +43,17 @@ class FormulaEscaper:
         end = self._last_row_end(text)
         rows = b""
         if end:
-            rows = bytes(self._held) + text[:end]
-            self._held = bytearray()
-        self._held += text[end:]
+            rows = bytes(self._partial_row) + text[:end]
+            self._partial_row = bytearray()
+        self._partial_row += text[end:]
         return self._cells.sub(_escape, rows)
 
     def _last_row_end(self, text: bytes) -> int:
         """Returns the offset after the last unquoted newline in a piece, or 0. Updates the quote state."""
         if not self._has_quotes:
             return text.rfind(b"\n") + 1
-        self._is_inside ^= text.count(b'"') % 2 == 1
-        is_in_quotes = self._is_inside
+        self._is_in_quotes ^= text.count(b'"') % 2 == 1
+        is_in_quotes = self._is_in_quotes
         end = len(text)
         while (newline := text.rfind(b"\n", 0, end)) >= 0:
             is_in_quotes ^= text.count(b'"', newline, end) % 2 == 1

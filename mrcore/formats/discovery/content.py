@@ -10,8 +10,8 @@ import os
 import re
 
 from mrcore.errors import InputError
-from mrcore.formats.codecs.compressed import AS_BYTES, has_packed_name, lacks_mark, packing_of
-from mrcore.formats.discovery.skipping import is_beside_tables, some_of
+from mrcore.formats.codecs.compressed import RAW_BYTES_OPTION, has_compressed_suffix, lacks_expected_magic, packing_of
+from mrcore.formats.discovery.skipping import is_auxiliary_name, summarize_paths
 from mrcore.formats.registry import COLUMNAR, SUFFIXES
 from mrcore.storage.inputs.mapped import STDIN, show_input, shown_name
 
@@ -28,7 +28,7 @@ TABLES = (*READABLE, "ORC", "Avro", "SequenceFile")
 
 _PARQUET = COLUMNAR["parquet"]
 _BLANK = rb"(?:\xef\xbb\xbf)?\s*(?:<!--.*?-->\s*)?"
-_MARKS = {
+_SIGNATURES = {
     "ORC": rb"ORC.{0,64}?[\0-\x08]",
     "Avro": rb"Obj\x01",
     "SequenceFile": rb"SEQ[\x01-\x06]",
@@ -45,11 +45,14 @@ _MARKS = {
         if entry.magic
     },
 }
-_PATTERN = b"|".join([b"(%s)" % mark for mark in _MARKS.values()])
-_FIRST = {*b"POS%G<v\xff\xd0\x89\xef \t\r\n", *[magic[0] for entry in COLUMNAR.values() for magic in entry.magic]}
+_PATTERN = b"|".join([b"(%s)" % mark for mark in _SIGNATURES.values()])
+_SIGNATURE_FIRST_BYTES = {
+    *b"POS%G<v\xff\xd0\x89\xef \t\r\n",
+    *[magic[0] for entry in COLUMNAR.values() for magic in entry.magic],
+}
 """The first byte of each signature. Checking it avoids compiling the pattern for most input."""
 # UTF-16 without a byte order mark. It is checked only for text, because CSV readers have an option for it.
-_WIDE = rb"((?:[\t\n\r -~]\0){12})|(?:\0[\t\n\r -~]){12}"
+_UTF16_WITHOUT_BOM = rb"((?:[\t\n\r -~]\0){12})|(?:\0[\t\n\r -~]){12}"
 _ZIPS = (b".xlsx", b".xlsm", b".docx", b".pptx", b".ods", b".odt", b".epub", b".jar", b".whl", b".egg", b".npz")
 _BINARY = (
     *[suffix for entry in COLUMNAR.values() for suffix in entry.suffixes],
@@ -66,8 +69,8 @@ _BINARY = (
 )
 
 _CONVERT = "convert it to Parquet, CSV or JSON lines first"
-_AGAIN = "if a download has failed, fetch the file again"
-_SAID = {  # for each content type: its description, and a remedy
+_DOWNLOAD_AGAIN = "if a download has failed, fetch the file again"
+_DESCRIPTIONS = {  # for each content type: its description, and a remedy
     "ORC": ("an ORC file", _CONVERT),
     "Avro": ("an Avro file", _CONVERT),
     "SequenceFile": ("a Hadoop SequenceFile", "convert it to text with hadoop fs -text"),
@@ -79,8 +82,8 @@ _SAID = {  # for each content type: its description, and a remedy
     "image": ("an image", "select the data files with a pattern, such as 'data/*.csv'"),
     "UTF-16LE": ("UTF-16 without a byte order mark", "pipe it through iconv -f utf-16le -t utf-8"),
     "UTF-16BE": ("UTF-16 without a byte order mark", "pipe it through iconv -f utf-16be -t utf-8"),
-    "HTML": ("an HTML page", _AGAIN),
-    "XML": ("an XML document", _AGAIN),
+    "HTML": ("an HTML page", _DOWNLOAD_AGAIN),
+    "XML": ("an XML document", _DOWNLOAD_AGAIN),
     "Git LFS": ("a Git LFS pointer", "fetch the file itself with git lfs pull"),
     **{
         title: (
@@ -99,15 +102,15 @@ def content_of(path: bytes, head: bytes, *, is_text: bool = False) -> str:
         is_text: the file is read as text. Images then count as plain data. So do HTML and XML, unless the name suggests
             a tabular or compressed file.
     """
-    if is_text and 0 in head[:2] and (utf16_match := re.match(_WIDE, head)):
+    if is_text and 0 in head[:2] and (utf16_match := re.match(_UTF16_WITHOUT_BOM, head)):
         return "UTF-16LE" if utf16_match[1] else "UTF-16BE"
     if head.startswith(_PARQUET.magic):  # the common case, which avoids compiling the pattern
         return _PARQUET.title
-    match = re.match(_PATTERN, head, re.DOTALL) if head and head[0] in _FIRST else None
+    match = re.match(_PATTERN, head, re.DOTALL) if head and head[0] in _SIGNATURE_FIRST_BYTES else None
     if match is None:
         is_zip = head.startswith(b"PK\3\4") and path.lower().endswith(_ZIPS)
-        return "zip" if is_zip else "unknown" if lacks_mark(path, head) else ""
-    content = list(_MARKS)[(match.lastindex or 0) - 1]
+        return "zip" if is_zip else "unknown" if lacks_expected_magic(path, head) else ""
+    content = list(_SIGNATURES)[(match.lastindex or 0) - 1]
     if is_text and (content == "image" or (content in ("HTML", "XML") and not _has_data_name(path))):
         return ""
     return content
@@ -120,27 +123,29 @@ def has_binary_name(path: bytes) -> bool:
 
 def _has_data_name(path: bytes) -> bool:
     """Whether a file name suggests tabular, binary or compressed data, so that HTML or XML in it is unexpected."""
-    if has_packed_name(path):  # a browser may have decompressed it
+    if has_compressed_suffix(path):  # a browser may have decompressed it
         return not os.path.splitext(path)[0].lower().endswith((b".html", b".htm", b".xml", b".svg"))
     return path.lower().endswith((*SUFFIXES, *_BINARY))
 
 
-def not_text(path: bytes, content: str) -> InputError:
+def not_text_error(path: bytes, content: str) -> InputError:
     """Returns the error for a file that is read as text but has another content type."""
-    description, remedy = _SAID[content]
+    description, remedy = _DESCRIPTIONS[content]
     if content in READABLE:
         reader = READABLE[content].method or "files"
         remedy = f"name the column that holds the text with --field, in Python use mr.read_{reader}()"
         remedy = f"save it as a file, and {remedy}" if shown_name(path) == STDIN else remedy
     description += "" if content.startswith("UTF") else ", not text"
-    return InputError(f"the input is {description}: {show_input(path)}: {remedy}; or read its raw bytes: {AS_BYTES}")
+    return InputError(
+        f"the input is {description}: {show_input(path)}: {remedy}; or read its raw bytes: {RAW_BYTES_OPTION}"
+    )
 
 
-def not_rows(path: bytes, content: str) -> InputError:
+def not_rows_error(path: bytes, content: str) -> InputError:
     """Returns the error for a file that is read as rows but has the wrong content type."""
-    description, remedy = _SAID[content]
+    description, remedy = _DESCRIPTIONS[content]
     if content in ("HTML", "XML"):
-        remedy += f"; if it is CSV after all, add --format csv and {AS_BYTES}"
+        remedy += f"; if it is CSV after all, add --format csv and {RAW_BYTES_OPTION}"
     expected = "CSV or JSON" if content in READABLE else "a supported row format"
     return InputError(f"the input is {description}, not {expected}: {show_input(path)}: {remedy}")
 
@@ -152,9 +157,9 @@ def check_content(path: bytes, content: str, reader: Reader, *, is_named: bool) 
         is_named: the user named the file itself, not a directory or a pattern.
     """
     if reader == "table" and content not in ("", *READABLE):
-        raise not_rows(path, content)
-    if reader == "text" and content and (is_named or has_packed_name(path)):
-        raise not_text(path, content)
+        raise not_rows_error(path, content)
+    if reader == "text" and content and (is_named or has_compressed_suffix(path)):
+        raise not_text_error(path, content)
 
 
 def check_mostly_text(inputs: Sequence[Input], paths: Paths) -> None:
@@ -163,17 +168,17 @@ def check_mostly_text(inputs: Sequence[Input], paths: Paths) -> None:
     if not binary:
         return
     text_files = [
-        source for source in inputs if not source.content and not is_beside_tables(os.path.basename(source.path))
+        source for source in inputs if not source.content and not is_auxiliary_name(os.path.basename(source.path))
     ]
     tables = [source for source in binary if source.content in TABLES]
     if len(tables) > len(text_files) or len(binary) == len(inputs):
         first = (tables or binary)[0]
-        raise not_text(first.path, first.content)
+        raise not_text_error(first.path, first.content)
     field_hint = (
         "; --field names a column of Parquet or Arrow" if any(source.content in READABLE for source in tables) else ""
     )
-    paths.tell(
-        f"some files are not text, and are read as bytes: {some_of([source.path for source in binary])}: a pattern "
+    paths.note_once(
+        f"some files are not text, and are read as bytes: {summarize_paths([source.path for source in binary])}: a pattern "
         f"such as 'src/**/*.py' excludes such files{field_hint}"
     )
 
@@ -182,7 +187,7 @@ def check_rows_are_text(inputs: Iterable[Input]) -> None:
     """Refuses Parquet and Arrow files that were given to a reader of CSV or JSON."""
     for source in inputs:
         if source.content:
-            raise not_rows(source.path, source.content)
+            raise not_rows_error(source.path, source.content)
 
 
 def packing_of_rows(path: bytes, head: bytes) -> str:
@@ -194,5 +199,5 @@ def packing_of_rows(path: bytes, head: bytes) -> str:
     if (content := content_of(path, head)) in READABLE:
         raise InputError(f"{content} cannot be read through a pipe: {show_input(path)}: save it as a file")
     if content:
-        raise not_rows(path, content)
+        raise not_rows_error(path, content)
     return packing_of(path, head)

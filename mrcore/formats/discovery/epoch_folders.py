@@ -25,7 +25,7 @@ from mrcore.errors import InputError, shown
 from mrcore.storage.epochs.replaced import CURRENT
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import open_input
-from mrcore.storage.inputs.remote_files import is_beside_output, read_at, size_of
+from mrcore.storage.inputs.remote_files import sidecar_file_exists, read_at, size_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -55,15 +55,15 @@ class Current(NamedTuple):
 
     ranges: tuple[tuple[int, int], ...] = ()
 
-    def counts(self, name: bytes) -> bool:
+    def is_live(self, name: bytes) -> bool:
         """Whether a directory should be read, which it should unless it holds superseded or uncommitted epochs."""
         epochs = epochs_of(name)
         if epochs is None:
             return True
-        covering = self.taker(epochs)
+        covering = self.covering_range(epochs)
         return covering == epochs if covering else epochs[0] == epochs[1]
 
-    def taker(self, epochs: tuple[int, int]) -> tuple[int, int] | None:
+    def covering_range(self, epochs: tuple[int, int]) -> tuple[int, int] | None:
         """Returns the range of the live merged directory that contains all these epochs, or None."""
         index = bisect_right(self.ranges, epochs[0], key=lambda bounds: bounds[0]) - 1
         return self.ranges[index] if index >= 0 and self.ranges[index][1] >= epochs[1] else None
@@ -79,7 +79,7 @@ def read_current(folder: bytes) -> Current | None:
     Raises:
         InputError: the file cannot be read, or has the format of another version of mrcore.
     """
-    if is_url(path := os.path.join(folder, CURRENT)) and not is_beside_output(path):
+    if is_url(path := os.path.join(folder, CURRENT)) and not sidecar_file_exists(path):
         return None
     try:
         with open_input(path) as fd, reading(path):
@@ -109,7 +109,7 @@ def without_replaced(list_files: Callable[[], Iterable[bytes]]) -> list[bytes]:
         if all(current is None for current in latest.values()):
             return paths
         if latest == previous:
-            return [path for path in paths if _counts(path, latest)]
+            return [path for path in paths if _is_live_file(path, latest)]
         previous = latest
 
 
@@ -120,8 +120,8 @@ def outputs_of(paths: Iterable[bytes]) -> list[bytes]:
     return list(dict.fromkeys([output for output, name in parents_and_names if epochs_of(name) is not None]))
 
 
-def _counts(path: bytes, currents: dict[bytes, Current | None]) -> bool:
+def _is_live_file(path: bytes, currents: dict[bytes, Current | None]) -> bool:
     """Whether a file is in a live directory, according to the ``_CURRENT`` list of its output."""
     output, name = os.path.split(os.path.dirname(path))
     current = currents.get(output)
-    return current is None or current.counts(name)
+    return current is None or current.is_live(name)

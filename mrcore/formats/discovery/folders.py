@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 NULL = "__HIVE_DEFAULT_PARTITION__"
 FOLDERS_MAX = 10_000  # per output; more would be slow to write, and slow for any program to list
 NAME_BYTES_MAX = 255  # the file system's limit
-_ODD = re.compile(r"[\x00-\x1f\x7f\"#%'*/:=?\\{\[\]^]")
+_NEEDS_ESCAPE = re.compile(r"[\x00-\x1f\x7f\"#%'*/:=?\\{\[\]^]")
 
 
 def folder_of(names: Sequence[str], values: Iterable[Any]) -> str:
@@ -50,7 +50,7 @@ def _text_of(value: Any) -> str:
 
 def _escaped(text: str) -> str:
     """Percent-encodes the characters that are unsafe in the name of a partition directory."""
-    return _ODD.sub(lambda match: f"%{ord(match[0]):02X}", text)
+    return _NEEDS_ESCAPE.sub(lambda match: f"%{ord(match[0]):02X}", text)
 
 
 def columns_in(folders: Iterable[bytes]) -> dict[str, str | None]:

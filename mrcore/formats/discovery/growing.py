@@ -194,7 +194,10 @@ def _newest(inputs: Iterable[Input]) -> list[tuple[Input, FileState]]:
 def _has_only_grown(fd: int, snapshot: Snapshot) -> bool:
     """Whether a file was at most appended to: it is the same file, and the snapshot's checksum still matches."""
     state = snapshot.state
-    return state.is_kept(os.fstat(fd)) and prefix_checksum(fd, state.size, snapshot.checked_bytes) == snapshot.checksum
+    return (
+        state.is_unchanged_or_longer(os.fstat(fd))
+        and prefix_checksum(fd, state.size, snapshot.checked_bytes) == snapshot.checksum
+    )
 
 
 def _packing(fd: int, path: bytes) -> str:

@@ -7,7 +7,7 @@ import os
 from typing import Any
 
 from mrcore.errors import InputError
-from mrcore.formats.discovery.paths import HELD, AllFiles, like
+from mrcore.formats.discovery.paths import HELD, AllFiles, with_options_of
 from mrcore.formats.discovery.spool import name_of
 from mrcore.storage.filesystem.files import reading, writing
 from mrcore.storage.inputs import streams
@@ -90,7 +90,7 @@ def with_copied_pipes(paths: Paths, pipes: Iterable[bytes]) -> Paths:
                 if not count:
                     break
                 file.write(block[:count])
-    replaced = like(paths, [copies.get(name_of(path), [path])[0] for path in paths])
+    replaced = with_options_of(paths, [copies.get(name_of(path), [path])[0] for path in paths])
     replaced.copies = tuple(copies.values())
     return replaced
 

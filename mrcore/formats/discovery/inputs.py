@@ -28,13 +28,13 @@ import stat
 from mrcore.base.tuples import NamedTuple
 from mrcore.base.urls import is_url
 from mrcore.errors import InputError, MrcoreError, StoreUnavailableError, shown
-from mrcore.formats.codecs.compressed import HEAD_BYTES, UNICODE, compression_of, has_packed_name, packing_of
+from mrcore.formats.codecs.compressed import HEAD_BYTES, UNICODE, compression_of, has_compressed_suffix, packing_of
 from mrcore.formats.codecs.compressed import RECODED as RECODED
 from mrcore.formats.discovery.content import TABLES, check_content, check_mostly_text, content_of, has_binary_name
 from mrcore.formats.discovery.message_ranges import MessageRange
 from mrcore.formats.discovery.paths import Operands, messages_of, options_of
-from mrcore.formats.discovery.skipping import INCLUDE, Skipping, check_unversioned, some_of
-from mrcore.storage.epochs.replaced import CURRENT, REPLACED, where_it_is
+from mrcore.formats.discovery.skipping import INCLUDE, Skipping, check_unversioned, summarize_paths
+from mrcore.storage.epochs.replaced import CURRENT, REPLACED, with_replaced_fallback
 from mrcore.storage.filesystem.files import NEW, read_error, reading
 from mrcore.storage.inputs import standard_input
 from mrcore.storage.inputs.mapped import (
@@ -49,12 +49,12 @@ from mrcore.storage.inputs.mapped import (
 )
 from mrcore.storage.inputs.remote_files import (
     check_remote,
-    check_whole,
+    reject_relative_host_path,
     expect_samples,
     find_remote,
-    host_and_place,
+    split_host_path,
     is_remote,
-    look_there,
+    list_remote_files,
     read_at,
     remember_object,
 )
@@ -71,10 +71,10 @@ if TYPE_CHECKING:
 
 _SIZE_UNSURE = 4096  # the reported size of a larger file is reliable
 # The first bytes of smaller files are inspected by tasks, not at planning, because there may be very many.
-LOOK_BYTES = 256 << 10
-LOOK_FILES = 16  # this many small files per directory are inspected anyway, to check that it holds text
+SNIFF_FILE_BYTES_MIN = 256 << 10
+SNIFFED_FILES = 16  # this many small files per directory are inspected anyway, to check that it holds text
 SAMPLED_OBJECTS = 64  # objects sampled for schema inference; tasks check the others
-LOOK_REMOTE_FILES = 2  # files inspected on a worker's disk; each costs a connection
+SNIFFED_REMOTE_FILES = 2  # files inspected on a worker's disk; each costs a connection
 EXPANSION = 4  # the assumed compression ratio
 STREAM = "stream"
 """The packing of a stream of rows, whose first bytes the planner has read (:mod:`mrcore.storage.inputs.streams`)."""
@@ -190,13 +190,13 @@ def find_inputs(paths: Iterable[bytes | str], *, raw: bool = False, look: bool =
         return _find_operands(paths, raw=raw)
     options = options_of(paths)
     encoded_paths = [os.fsencode(path) for path in paths]
-    collector = _Found(options, raw, look or options.reader == "table", _listing_of(options, encoded_paths))
-    with collector.expecting(encoded_paths):
+    collector = _InputCollector(options, raw, look or options.reader == "table", _listing_of(options, encoded_paths))
+    with collector.prefetch_heads(encoded_paths):
         _add_each(collector, encoded_paths if options.all_files else without_extras(encoded_paths))
     return collector.checked()
 
 
-def _add_each(collector: _Found, paths: Iterable[bytes]) -> None:
+def _add_each(collector: _InputCollector, paths: Iterable[bytes]) -> None:
     """Adds each argument to the collector as a URL, standard input, a remote path, a directory, a file or a glob."""
     for path in paths:
         if b"\0" in path:
@@ -205,12 +205,12 @@ def _add_each(collector: _Found, paths: Iterable[bytes]) -> None:
             collector.add_objects(path)
         elif path == STDIN or standard_input.is_named(path):
             collector.add_standard_input()
-        elif (remote := host_and_place(path)) is not None:
+        elif (remote := split_host_path(path)) is not None:
             collector.add_remote(*remote)
         elif os.path.isdir(path):
             collector.add_all(_without_replaced(functools.partial(walk_folder, path, collector.skipping)))
         elif os.path.lexists(path) or not any(byte in path for byte in b"*?["):
-            check_whole(path)
+            reject_relative_host_path(path)
             try:
                 collector.add(path)
             except InputError as error:
@@ -251,14 +251,14 @@ def _find_operands(paths: Operands, *, raw: bool) -> list[Input]:
     for path in encoded_paths:
         if b"\0" in path:
             raise InputError(f"cannot read: {shown(path)}: a file name cannot contain NUL")
-        collector = _Found(paths, raw=True, looks_at_all=False, listing=listing)
+        collector = _InputCollector(paths, raw=True, looks_at_all=False, listing=listing)
         if is_url(path):  # the shell cannot expand a pattern in a URL
             collector.add_objects(path)
         elif path == STDIN or standard_input.is_named(path):
             if not has_read_stdin:
                 collector.add_standard_input()
             has_read_stdin = True
-        elif (remote := host_and_place(path)) is not None:
+        elif (remote := split_host_path(path)) is not None:
             collector.add_remote(*remote)
         elif os.path.isdir(path):
             raise InputError(f"cannot read: {shown(path)}: is a directory: name the files in it")
@@ -345,7 +345,7 @@ def check_unchanged(inputs: Iterable[Input]) -> None:
             check_remote(source.path, remote)
             continue
         try:
-            status = where_it_is(source.path, os.stat)
+            status = with_replaced_fallback(source.path, os.stat)
         except FileNotFoundError:
             raise changed(source.path) from None
         except OSError as error:
@@ -354,7 +354,7 @@ def check_unchanged(inputs: Iterable[Input]) -> None:
             raise changed(source.path)
 
 
-class _Found:
+class _InputCollector:
     """Collects inputs in order, each only once, even if it is reachable by several paths.
 
     A file and the links to it are one file, and a pipe is one stream under all of its names. Hard links are files that
@@ -366,22 +366,22 @@ class _Found:
         self.skipping = Skipping(paths)
         self._paths = paths
         self._raw = raw
-        self._looks_at_all = looks_at_all
+        self._sniffs_all = looks_at_all
         self._named: list[Input] = []  # the files that the user named explicitly
         self._seen: dict[tuple[int, int], bytes] = {}  # the first path for each (device, inode)
         self._real_paths: dict[tuple[int, int], set[bytes]] = {}  # only for inodes seen more than once
         self._listing = listing
         self._urls: set[bytes] = set()
         is_plain_table = paths.reader == "table" and not raw and not paths.is_followed
-        self._known = paths.known if is_plain_table else None
+        self._sniff_cache = paths.known if is_plain_table else None
 
-    def expecting(self, paths: Sequence[bytes]) -> contextlib.AbstractContextManager[None]:
+    def prefetch_heads(self, paths: Sequence[bytes]) -> contextlib.AbstractContextManager[None]:
         """Returns a context that prefetches, in parallel, the first bytes of the objects that these paths name."""
         if self._listing is None or self._raw:
             return contextlib.nullcontext()
-        from mrcore.formats.discovery.object_inputs import expect_looks
+        from mrcore.formats.discovery.object_inputs import prefetch_object_heads
 
-        return expect_looks(self._listing.all_named([path.decode() for path in paths if is_url(path)]))
+        return prefetch_object_heads(self._listing.all_named([path.decode() for path in paths if is_url(path)]))
 
     def add_objects(self, url: bytes) -> None:
         """Adds the object that a URL names, or the objects that match it as a prefix or a pattern, sorted by URL."""
@@ -407,7 +407,7 @@ class _Found:
         ]
         if not self._raw:
             non_empty = [source for source in inputs if source.size]
-            inputs = with_content(inputs, [*non_empty[:LOOK_FILES], *spread(non_empty, LOOK_FILES)], self._looked_at)
+            inputs = with_content(inputs, [*non_empty[:SNIFFED_FILES], *spread(non_empty, SNIFFED_FILES)], self._sniff)
         self._urls.update([source.path for source in inputs])
         self.inputs += inputs
         if self._paths.reader == "table" and not self._paths.all_files:
@@ -433,7 +433,7 @@ class _Found:
         is_text = self._paths.reader == "text"
         for number, path in enumerate(sorted(paths)):
             if source := self._add(
-                path, look=has_seen_table or (is_text and (number < LOOK_FILES or has_binary_name(path)))
+                path, look=has_seen_table or (is_text and (number < SNIFFED_FILES or has_binary_name(path)))
             ):
                 has_seen_table |= source.content in TABLES  # Hive's and Hadoop's file names do not show the format
         if not (self._paths.all_files or self._paths.is_followed):
@@ -455,10 +455,10 @@ class _Found:
             InputError: it cannot be read.
         """
         try:
-            status = where_it_is(path, os.stat)
+            status = with_replaced_fallback(path, os.stat)
             if not self._is_new(path, status):
                 return None
-            cached = self._known.get(path) if self._known else None
+            cached = self._sniff_cache.get(path) if self._sniff_cache else None
             if cached is not None and cached.state == (
                 status.st_dev,
                 status.st_ino,
@@ -467,19 +467,19 @@ class _Found:
             ):
                 self.inputs.append(cached)
                 return cached
-            look = look or self._looks_at_all or status.st_size >= LOOK_BYTES or has_packed_name(path)
+            look = look or self._sniffs_all or status.st_size >= SNIFF_FILE_BYTES_MIN or has_compressed_suffix(path)
             size = _size_of(path, status, is_opened=look and not self._raw)
             source = Input(path, size, self._raw, None if size is None else state_of(status))
             if size and look and not self._raw:
-                source = self._looked_at(source)
-                if self._known is not None:
-                    self._known[path] = source
+                source = self._sniff(source)
+                if self._sniff_cache is not None:
+                    self._sniff_cache[path] = source
         except OSError as error:
             raise read_error(path, error) from error
         self.inputs.append(source)
         return source
 
-    def _looked_at(self, source: Input) -> Input:
+    def _sniff(self, source: Input) -> Input:
         """Reads the first bytes of a file, and returns the input with its detected content type or codec."""
         path, size, raw, state = source[:4]
         if (head := read_unchanged(path, min(size or 0, HEAD_BYTES), state)) is None:
@@ -502,12 +502,12 @@ class _Found:
 
         start = len(self.inputs)
         argument = b"%s:%s" % (host.encode(), place)
-        listing = look_there(host, place, is_raw=self._raw)
+        listing = list_remote_files(host, place, is_raw=self._raw)
         paths = [path for path, _ in listing]
         # Listing the commit markers of a directory costs a connection.
         may_have_markers = any(b"tid-" in path or b"/_committed_" in path for path in paths)
         markers_in = functools.partial(_remote_markers, host) if may_have_markers else lambda folder: ()
-        with self.skipping.looking_at(os.listdir, markers_in):
+        with self.skipping.using_listers(os.listdir, markers_in):
             skipped = {path for path in paths if self.skipping.skips_match(path, argument.split(b"/"), is_folder=False)}
         for path, (file, inode, packing) in listing:
             device = -1 - zlib.crc32(host.encode())  # negative, so it cannot collide with a local device
@@ -515,12 +515,12 @@ class _Found:
                 continue
             self._seen[device, inode] = path
             source = Input(path, file.size, self._raw, FileState(device, inode, file.size, file.mtime_ns), packing)
-            is_first = len(self.inputs) < start + LOOK_REMOTE_FILES
+            is_first = len(self.inputs) < start + SNIFFED_REMOTE_FILES
             if packing == UNREADABLE:
-                source = self._looked_at(source._replace(packing=""))
+                source = self._sniff(source._replace(packing=""))
             elif self._paths.reader != "copy" and file.size and not (self._raw or packing):
-                needs_sniffing = is_first or has_binary_name(path) or has_packed_name(path)
-                source = self._looked_at(source) if needs_sniffing else source
+                needs_sniffing = is_first or has_binary_name(path) or has_compressed_suffix(path)
+                source = self._sniff(source) if needs_sniffing else source
             self.inputs.append(source)
             self._named += [source] if path == argument else []
         self._check_listed(self.inputs[start:])
@@ -529,7 +529,7 @@ class _Found:
         """Checks that the files from a directory or a pattern suit the reader, and are not in a versioned table."""
         reader = self._paths.reader
         if reader == "table" and not self._paths.all_files:
-            check_unversioned(_tables_here(inputs), self._paths, are_named=False)
+            check_unversioned(_local_table_paths(inputs), self._paths, are_named=False)
         for source in inputs:
             if source.content:
                 check_content(source.path, source.content, reader, is_named=False)
@@ -543,26 +543,26 @@ class _Found:
             check_content(source.path, source.content, paths.reader, is_named=True)
         work = next((path for path in self.skipping.skipped if path.endswith(b"/" + OUTPUT_WORK)), None)
         if work and not self.inputs and not paths.is_followed and os.path.lexists(work + b"/lock"):
-            from mrcore.formats.discovery.unfinished_output import unfinished
+            from mrcore.formats.discovery.unfinished_output import unfinished_output_error
 
-            raise unfinished(os.path.dirname(work))
-        self.skipping.tell()
+            raise unfinished_output_error(os.path.dirname(work))
+        self.skipping.report_skipped()
         if self.skipping.extras:
             from mrcore.formats.discovery.report_files import reports_note
 
             if text := reports_note(self.skipping.extras):
-                paths.tell(text)
+                paths.note_once(text)
         if paths.reader == "copy":
             return self.inputs
         if paths.reader == "table" and not paths.all_files:
-            check_unversioned(_tables_here(self._named), paths, are_named=True)
+            check_unversioned(_local_table_paths(self._named), paths, are_named=True)
         plain = [
             source.path
             for source in self.inputs
             if source.size and not (source.packing or source.content or source.raw)
         ]
-        if misnamed := list(filter(has_packed_name, plain)):
-            paths.tell(f"not compressed despite its name, so read as is: {some_of(misnamed)}")
+        if misnamed := list(filter(has_compressed_suffix, plain)):
+            paths.note_once(f"not compressed despite its name, so read as is: {summarize_paths(misnamed)}")
         return self.inputs
 
     def add_standard_input(self) -> None:
@@ -575,7 +575,7 @@ class _Found:
             # A redirected file is treated as a named file, which workers open through this process. It is treated as a
             # stream if it has been partly read, or if it was opened with permissions that this process lacks.
             if standard_input.is_whole_file() and os.access(f"/proc/self/fd/{fd}", os.R_OK):
-                self.add(standard_input.name_for_all())
+                self.add(standard_input.proc_path())
             elif self._is_new(STDIN, status):
                 self.inputs.append(Input(STDIN, None, self._raw))
 
@@ -600,7 +600,7 @@ def _remote_markers(host: str, folder: bytes) -> list[bytes]:
     import glob
 
     try:
-        listing = look_there(host, glob.escape(folder.partition(b":")[2]) + b"_*", is_raw=True)
+        listing = list_remote_files(host, glob.escape(folder.partition(b":")[2]) + b"_*", is_raw=True)
     except InputError:  # there are none
         return []
     return [path.removeprefix(folder) for path, _ in listing]
@@ -626,7 +626,7 @@ def without_extras(paths: list[bytes]) -> list[bytes]:
     return [path for path in paths if path not in extras]
 
 
-def _tables_here(inputs: Iterable[Input]) -> list[bytes]:
+def _local_table_paths(inputs: Iterable[Input]) -> list[bytes]:
     """Returns the paths of the local inputs that have a binary table format, such as Parquet."""
     return [source.path for source in inputs if source.content in TABLES and not is_remote(source.path)]
 
@@ -653,7 +653,7 @@ def expand_pattern(pattern: bytes, skipping: Skipping) -> set[bytes]:
 
 def _is_folder(path: bytes) -> bool:
     try:
-        return stat.S_ISDIR(where_it_is(path, os.stat).st_mode)
+        return stat.S_ISDIR(with_replaced_fallback(path, os.stat).st_mode)
     except OSError:
         return False
 
@@ -678,8 +678,8 @@ def _size_of(path: bytes, status: os.stat_result, *, is_opened: bool = False) ->
             raise InputError(f"cannot read: {shown(path)}: is a socket")
         return None
     if not (is_opened and status.st_size):
-        where_it_is(path, _check_access)
-    if not status.st_blocks and status.st_size <= _SIZE_UNSURE and _size_lies(path, status.st_size):
+        with_replaced_fallback(path, _check_access)
+    if not status.st_blocks and status.st_size <= _SIZE_UNSURE and _is_size_wrong(path, status.st_size):
         return None
     return status.st_size
 
@@ -690,7 +690,7 @@ def _check_access(path: bytes) -> None:
         raise PermissionError(13, os.strerror(13))
 
 
-def _size_lies(path: bytes, size: int) -> bool:
+def _is_size_wrong(path: bytes, size: int) -> bool:
     """Whether a file's reported size is wrong, as for generated files in /proc (size 0) and /sys (size 4096)."""
     with open_input(path) as fd:
         return len(os.pread(fd, size + 1, 0)) != size
@@ -708,7 +708,7 @@ def walk_folder(folder: bytes, skipping: Skipping) -> Iterator[bytes]:
     folders = [folder]  # no recursion, because paths can be 2,000 directories deep
     while folders:
         folder = folders.pop()
-        with reading(folder), where_it_is(folder, os.scandir) as entries:
+        with reading(folder), with_replaced_fallback(folder, os.scandir) as entries:
             children = list(entries)
         prefix = os.path.join(folder, b"")
         skipping.enter(prefix, [child.name for child in children])

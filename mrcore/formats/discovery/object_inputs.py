@@ -47,7 +47,7 @@ def with_content(inputs: Sequence[Input], sample: Sequence[Input], look: Callabl
     """
     non_empty = [source for source in inputs if source.size]
     one_per_extension = [*{_extension(source): source for source in non_empty}.values()]
-    inspected = _looked_at([*sample, *one_per_extension[:KINDS_MAX]], look)
+    inspected = _sniff_objects([*sample, *one_per_extension[:KINDS_MAX]], look)
     examples: dict[bytes, Input] = {}  # one per extension, preferring an object with plain content
     for source in sorted(inspected.values(), key=lambda source: not source.content):
         examples[_extension(source)] = source
@@ -55,7 +55,7 @@ def with_content(inputs: Sequence[Input], sample: Sequence[Input], look: Callabl
     others = [
         source for source in non_empty if source.path not in inspected and not (tables and _extension(source) in tables)
     ]
-    inspected |= _looked_at(list(filter(_is_doubtful, others)), look)
+    inspected |= _sniff_objects(list(filter(_needs_sniffing, others)), look)
     # For each codec, assume that uninspected objects have the largest window that was seen.
     by_window = sorted([source.packing for source in inspected.values()], key=large_window)
     widest = {kind_of(packing): packing for packing in by_window}
@@ -69,15 +69,15 @@ def with_content(inputs: Sequence[Input], sample: Sequence[Input], look: Callabl
     return [inspected.get(source.path) or (assumed(source) if source.size else source) for source in inputs]
 
 
-def expect_looks(objects: Iterable[StoredObject]) -> AbstractContextManager[None]:
+def prefetch_object_heads(objects: Iterable[StoredObject]) -> AbstractContextManager[None]:
     """Returns a context that prefetches the first bytes of these objects in parallel, for :func:`with_content`."""
     return expect_samples([(remember_object(entry), 0, HEAD_BYTES) for entry in objects])
 
 
-def _looked_at(inputs: Sequence[Input], look: Callable[[Input], Input]) -> dict[bytes, Input]:
+def _sniff_objects(inputs: Sequence[Input], look: Callable[[Input], Input]) -> dict[bytes, Input]:
     """Applies ``look`` to each input, fetching their first bytes in parallel. Returns the results by path."""
     by_path = {source.path: source for source in inputs}
-    # A single object is prefetched by ``expect_looks``.
+    # A single object is prefetched by ``prefetch_object_heads``.
     with expect_samples([(path, 0, HEAD_BYTES) for path in by_path if len(by_path) > 1]):
         return {path: look(source)._replace(copy=source.copy) for path, source in by_path.items()}
 
@@ -86,7 +86,7 @@ def _extension(source: Input) -> bytes:
     return os.path.splitext(source.path)[1]
 
 
-def _is_doubtful(source: Input) -> bool:
+def _needs_sniffing(source: Input) -> bool:
     """Whether an object must be inspected: it may be split, or its name suggests a binary or unsupported format."""
     if suffix_format := packing_by_name(source.path):
         return suffix_format not in READABLE

@@ -14,8 +14,8 @@ import re
 
 from mrcore.base.urls import StoredObject, split_url
 from mrcore.errors import InputError, StoreUnavailableError, shown, suppress_unless_outage
-from mrcore.formats.discovery.skipping import INCLUDE, TABLE_LOGS, format_by_log, tell_versioned
-from mrcore.formats.discovery.unfinished_output import unfinished
+from mrcore.formats.discovery.skipping import INCLUDE, TABLE_LOGS, format_by_log, report_versioned_table
+from mrcore.formats.discovery.unfinished_output import unfinished_output_error
 from mrcore.storage.inputs.remote_files import remember_object
 from mrcore.storage.stores import access
 from mrcore.storage.stores.base import Store
@@ -30,8 +30,8 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.paths import Paths
     from mrcore.formats.discovery.skipping import Skipping
 
-_OF_WORK = rf"{LEASE}|[0-9a-f]{{32}}/|\..*\.mrcore"
-_ODD_KEY = r"/\.{0,2}(?:/|$)|[\0-\x1f\x7f]"
+_WORK_ENTRY = rf"{LEASE}|[0-9a-f]{{32}}/|\..*\.mrcore"
+_UNSAFE_KEY = r"/\.{0,2}(?:/|$)|[\0-\x1f\x7f]"
 _FOLDERS_MAX = 32  # the most directories that are searched for a table's log or a job's lease
 _LOG_NAMES = 1000  # names listed from a table's log; fits in one request
 
@@ -93,7 +93,7 @@ class ObjectListing:
         is_pattern = glob.has_magic(split_url(url)[1])
         can_list = access.store_of(url).can_list
         matches: dict[StoredObject, None] = {}
-        with skipping.looking_at(self._names, self._markers):
+        with skipping.using_listers(self._names, self._markers):
             if can_list and (not is_pattern or "[" in url):  # brackets may be a part of a name
                 self._load([folder], deep=True)
                 matches = dict.fromkeys(self._walk(folder, skipping))
@@ -126,14 +126,14 @@ class ObjectListing:
         unseen = sorted([folder for folder in outputs if folder not in self._levels], key=len)[:_FOLDERS_MAX]
         for folder, has_lease in zip(unseen, in_parallel(_has_lease, unseen), strict=True):
             if has_lease and access.head(f"{folder}_SUCCESS") is None:
-                raise unfinished(folder)
+                raise unfinished_output_error(folder)
 
     def check_named(self, url: str, skipping: Skipping) -> None:
         """Applies the checks for explicitly named files to an object, using the store's listings.
 
         See :meth:`mrcore.formats.discovery.skipping.Skipping.check_named`.
         """
-        with skipping.looking_at(self._names, self._markers):
+        with skipping.using_listers(self._names, self._markers):
             skipping.check_named(url.encode())
 
     def check_unversioned(self, urls: Iterable[str], paths: Paths, *, are_named: bool) -> None:
@@ -155,7 +155,7 @@ class ObjectListing:
         paths.logs.update(zip(uncached, in_parallel(_first_names, uncached), strict=True))
         for log in logs:
             if paths.logs[log] and (kind := format_by_log(log.encode(), lambda _, log=log: paths.logs[log])):  # type: ignore[misc]
-                tell_versioned(kind, log.rpartition("/")[0].encode(), paths, are_named=are_named)
+                report_versioned_table(kind, log.rpartition("/")[0].encode(), paths, are_named=are_named)
                 return
 
     # ---- patterns -------------------------------------------------------------------------------
@@ -243,8 +243,8 @@ class ObjectListing:
             self._load([f"{folder}_work/"], deep=False)
             names = self._levels[f"{folder}_work/"]
             if any(re.fullmatch(LEASE, name) for name in names):
-                raise unfinished(folder)
-            hidden = {"_work"} if all(re.fullmatch(_OF_WORK, name) for name in names) else hidden
+                raise unfinished_output_error(folder)
+            hidden = {"_work"} if all(re.fullmatch(_WORK_ENTRY, name) for name in names) else hidden
         for name, entry in level.items():
             is_marker = not entry.size and f"{name}/" in level
             if not is_marker and name.removesuffix("/") not in hidden:
@@ -334,7 +334,7 @@ def _has_lease(folder: str) -> bool:
 def _check_keys(objects: Iterable[StoredObject]) -> None:
     """Raises ``InputError`` for a key that is not a normal path, which proxies and servers could resolve wrongly."""
     for entry in objects:
-        if re.search(_ODD_KEY, "/" + split_url(entry.url)[1]):
+        if re.search(_UNSAFE_KEY, "/" + split_url(entry.url)[1]):
             problem = (
                 "unsupported key, which contains '//', a '.' or '..' component, or a control character: "
                 f"{shown(entry.url)}"

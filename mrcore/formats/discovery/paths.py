@@ -102,7 +102,7 @@ class Paths(tuple[str | bytes, ...]):
         self.logs: dict[str, list[bytes]] = {}
         self.known = KnownFiles()
 
-    def tell(self, text: str) -> None:
+    def note_once(self, text: str) -> None:
         """Prints a note about these paths once, however often they are listed."""
         if text not in self.told and not self.is_quiet:
             self.told.append(text)
@@ -186,10 +186,10 @@ def table_paths(
     result.reader = "table"
     result.hive_partitioning = hive_partitioning
     result.is_followed = follow
-    return _local(result) if follow else result
+    return _require_local(result) if follow else result
 
 
-def like(model: Iterable[str | bytes], paths: Iterable[str | bytes], *, all_files: bool = False) -> Paths:
+def with_options_of(model: Iterable[str | bytes], paths: Iterable[str | bytes], *, all_files: bool = False) -> Paths:
     """Returns ``paths`` with the listing options of ``model``. ``all_files`` applies if set here or in ``model``."""
     options = options_of(model)
     result = text_paths(paths, all_files=all_files or options.all_files)
@@ -209,12 +209,12 @@ def followed_paths(model: Iterable[str | bytes], paths: Iterable[str | bytes]) -
 
     A stream skips unfinished files even if ``model`` is a plain tuple.
     """
-    result = like(model, paths) if isinstance(model, Paths) else copied_paths(paths)
+    result = with_options_of(model, paths) if isinstance(model, Paths) else copied_paths(paths)
     result.is_followed = True
-    return _local(result)
+    return _require_local(result)
 
 
-def _local(paths: Paths) -> Paths:
+def _require_local(paths: Paths) -> Paths:
     """Returns the paths unchanged, or raises an error if one is a URL, which a stream cannot follow."""
     for path in paths:
         refuse_url(path, "the input of a stream")

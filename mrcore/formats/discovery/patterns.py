@@ -12,7 +12,7 @@ import fnmatch
 import glob
 import os
 
-from mrcore.storage.epochs.replaced import where_it_is
+from mrcore.storage.epochs.replaced import with_replaced_fallback
 from mrcore.storage.filesystem.files import reading
 
 TYPE_CHECKING = False
@@ -74,7 +74,7 @@ def _folders(folder: bytes, part: bytes) -> Iterator[bytes]:
 
 def _entries(folder: bytes, part: bytes) -> list[os.DirEntry[bytes]]:
     """Returns the directory entries that match a glob component. Hidden names match only a leading dot."""
-    with reading(folder or b"."), where_it_is(folder or b".", os.scandir) as entries:
+    with reading(folder or b"."), with_replaced_fallback(folder or b".", os.scandir) as entries:
         matches_hidden = part.startswith(b".")
         return [
             entry

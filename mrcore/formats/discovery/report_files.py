@@ -11,7 +11,7 @@ import os
 
 from mrcore.base.notes import note
 from mrcore.base.urls import is_url
-from mrcore.formats.discovery.skipping import some_of
+from mrcore.formats.discovery.skipping import summarize_paths
 from mrcore.storage.outputs.manifest import REPORTS
 
 TYPE_CHECKING = False
@@ -52,7 +52,7 @@ def reports_note(skipped: Iterable[bytes]) -> str:
     reports = [path for path in skipped if os.fsdecode(os.path.basename(path)) in REPORT_NAMES]
     if not reports:
         return ""
-    return f"skipped as reports of an mrcore job: {some_of(reports)}: to read one, pass its path without the data files"
+    return f"skipped as reports of an mrcore job: {summarize_paths(reports)}: to read one, pass its path without the data files"
 
 
 def _folder_of(path: str) -> str:

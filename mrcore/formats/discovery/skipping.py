@@ -20,7 +20,7 @@ import os
 import re
 
 from mrcore.errors import InputError, shown, suppress_unless_outage
-from mrcore.formats.codecs.compressed import has_packed_name
+from mrcore.formats.codecs.compressed import has_compressed_suffix
 from mrcore.formats.registry import SUFFIXES
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.filesystem.removal import is_leftover
@@ -46,7 +46,7 @@ _STAGING_FOLDERS = rb"""(?sx)
     | \.spark-staging-.* | \.sparkStaging | \.emrfs_staging_.*
     | __magic(_job-.*)?  # S3A, whose .pending and .pendingset files are all in there
 """
-_BESIDE_TABLES = rb"""(?sx)
+_AUXILIARY_FILES = rb"""(?sx)
       (?i: readme([-_. ].*)? | (licen[cs]e|copying)(\.txt)? | .*\.(md|markdown|rst) )
     | (LICEN[CS]E|COPYING|NOTICE|CITATION|CHANGELOG|AUTHORS)([-.].*)?
     | (dataset_infos?|dataset_dict|dataset-metadata|datapackage)\.json
@@ -88,7 +88,7 @@ class Skipping:
         self._uncommitted_but_read: list[bytes] = []
 
     @contextlib.contextmanager
-    def looking_at(
+    def using_listers(
         self, names_in: Callable[[bytes], Iterable[bytes]], markers_in: Callable[[bytes], Iterable[bytes]]
     ) -> Iterator[None]:
         """Temporarily lists directories with the given functions instead of ``os.listdir``, for remote paths.
@@ -149,12 +149,12 @@ class Skipping:
         if self._paths.all_files:
             return False
         if is_folder and self._is_table and (kind := format_by_log(path, self._names_in)):
-            raise _versioned(kind, folder or b".")
+            raise _versioned_table_error(kind, folder or b".")
         is_skipped = _is_bookkeeping_folder(name) if is_folder else _is_bookkeeping(name)
         is_skipped |= name == b"_work" and os.path.lexists(path + b"/lock")  # left by an unfinished mrcore job
         is_skipped |= self._paths.skips_hidden and name.startswith((b".", b"_"))
         if self._is_table and not is_skipped:
-            is_skipped = is_beside_tables(name, is_folder=is_folder)
+            is_skipped = is_auxiliary_name(name, is_folder=is_folder)
             is_skipped |= name == _STATE and _DESCRIPTION in _names(path.removesuffix(name) or b".", self._names_in)
         if self._paths.is_followed and not is_skipped and not (is_folder and b"=" in name):
             is_skipped = name.endswith(_UNFINISHED) or (name.startswith((b".", b"_")) and not name.startswith(b"__"))
@@ -184,32 +184,32 @@ class Skipping:
         if self._last[:2] != (folder, pattern_parts):  # consecutive matches usually share a directory
             ancestors = itertools.accumulate(folder.split(b"/"), lambda path, name: path + b"/" + name)
             is_skipped = any(
-                not _is_asked(ancestor, pattern_parts) and self.skips(ancestor, is_folder=True)
+                not _is_explicitly_requested(ancestor, pattern_parts) and self.skips(ancestor, is_folder=True)
                 for ancestor in ancestors
             )
             self._last = folder, pattern_parts, is_skipped
-        if self._last[2] or not _is_asked(match, pattern_parts):
+        if self._last[2] or not _is_explicitly_requested(match, pattern_parts):
             return self._last[2] or self.skips(match, is_folder=is_folder)
         self.check_named(match)
         return False
 
-    def tell(self) -> None:
+    def report_skipped(self) -> None:
         """Prints one note that lists the skipped paths. A stream prints it only once."""
         was_reported = self._paths.is_followed and any(text.startswith(_SKIPPED) for text in self._paths.told)
         if self.skipped and not was_reported:
-            self._paths.tell(f"{_SKIPPED}: {some_of(self.skipped)}: to read everything, add {INCLUDE}")
-        self.tell_uncommitted()
+            self._paths.note_once(f"{_SKIPPED}: {summarize_paths(self.skipped)}: to read everything, add {INCLUDE}")
+        self.report_uncommitted()
 
-    def tell_uncommitted(self) -> None:
+    def report_uncommitted(self) -> None:
         """Prints notes on the uncommitted files that were skipped or read. A stream prints its note only once."""
         if self._uncommitted:
-            self._paths.tell(
-                f"skipped {_UNCOMMITTED}: {some_of(self._uncommitted)}: to read them, pass their paths explicitly"
+            self._paths.note_once(
+                f"skipped {_UNCOMMITTED}: {summarize_paths(self._uncommitted)}: to read them, pass their paths explicitly"
             )
         prefix = f"reading {_UNCOMMITTED}"
         if self._uncommitted_but_read and not any(text.startswith(prefix) for text in self._paths.told):
             remedy = "only a batch job that is given their directory, or a quoted pattern, skips them"
-            self._paths.tell(f"{prefix}: {some_of(set(self._uncommitted_but_read))}: {remedy}")
+            self._paths.note_once(f"{prefix}: {summarize_paths(set(self._uncommitted_but_read))}: {remedy}")
 
 
 def _read_markers(folder: bytes, names: Iterable[bytes]) -> CommitMarkers | None:
@@ -228,7 +228,7 @@ def _read_markers(folder: bytes, names: Iterable[bytes]) -> CommitMarkers | None
     return CommitMarkers(markers, "repair or remove it, or name the data files one by one")
 
 
-def _is_asked(path: bytes, pattern_parts: Sequence[bytes]) -> bool:
+def _is_explicitly_requested(path: bytes, pattern_parts: Sequence[bytes]) -> bool:
     """Whether a glob explicitly requests a path's last component, literally or by its leading ``.``, ``_`` or ``~``."""
     name = path.rpartition(b"/")[2]
     if not name or name in pattern_parts:
@@ -250,18 +250,18 @@ def _is_bookkeeping(name: bytes) -> bool:
     return name.endswith(b".crc") or (name.startswith((b".", b"_")) and re.fullmatch(_FILES, name) is not None)
 
 
-def is_beside_tables(name: bytes, *, is_folder: bool = False) -> bool:
+def is_auxiliary_name(name: bytes, *, is_folder: bool = False) -> bool:
     """Whether a name denotes a hidden file, documentation, a dataset description, a lock file or a backup."""
     if name.startswith((b".", b"_", b"~$")):
         return not (is_folder and b"=" in name)
-    if is_folder or re.fullmatch(_BESIDE_TABLES, name) is None:
+    if is_folder or re.fullmatch(_AUXILIARY_FILES, name) is None:
         return False
-    plain = os.path.splitext(name)[0] if has_packed_name(name) else name
+    plain = os.path.splitext(name)[0] if has_compressed_suffix(name) else name
     suffix = os.path.splitext(plain)[1].lower()
     return suffix not in SUFFIXES or suffix == b".json"  # dataset descriptions also use .json
 
 
-def some_of(paths: Iterable[bytes]) -> str:
+def summarize_paths(paths: Iterable[bytes]) -> str:
     """Formats the first few paths for a message, followed by the count of the rest."""
     sorted_paths = sorted(paths)
     more = f" and {len(sorted_paths) - EXAMPLES:,} more" if len(sorted_paths) > EXAMPLES else ""
@@ -280,17 +280,17 @@ def check_unversioned(files: Iterable[bytes], paths: Paths, *, are_named: bool) 
             seen.add(folder)
             logs = [os.path.join(folder, name) for name in TABLE_LOGS]
             if kind := next(filter(None, map(format_by_log, filter(os.path.isdir, logs))), ""):
-                tell_versioned(kind, folder, paths, are_named=are_named)
+                report_versioned_table(kind, folder, paths, are_named=are_named)
                 return
             folder = os.path.dirname(folder)
 
 
-def tell_versioned(kind: str, folder: bytes, paths: Paths, *, are_named: bool) -> None:
+def report_versioned_table(kind: str, folder: bytes, paths: Paths, *, are_named: bool) -> None:
     """Raises ``InputError`` for the files of a versioned table, or only prints a note if the user named them."""
     if not are_named:
-        raise _versioned(kind, folder)
+        raise _versioned_table_error(kind, folder)
     warning = f"the files are in the {kind} table {shown(folder)}, and may hold deleted rows or lack partition columns"
-    paths.tell(f"{warning}: {_remedy(kind)}")
+    paths.note_once(f"{warning}: {_remedy(kind)}")
 
 
 def format_by_log(folder: bytes, names_in: Callable[[bytes], Iterable[bytes]] = os.listdir) -> str:
@@ -309,7 +309,7 @@ def _names(folder: bytes, names_in: Callable[[bytes], Iterable[bytes]]) -> Itera
         return ()
 
 
-def _versioned(kind: str, folder: bytes) -> InputError:
+def _versioned_table_error(kind: str, folder: bytes) -> InputError:
     """Returns the error for an attempt to read a Delta Lake, Iceberg or Hudi table as plain files.
 
     Naming only the current files is no remedy: rows may be deleted inside them, and only the log has the partitions.

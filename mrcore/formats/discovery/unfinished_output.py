@@ -42,10 +42,10 @@ def _check_no_parts(files: Sequence[bytes], output: bytes, manifest: bytes) -> N
     for file in files:
         name = os.fsdecode(os.path.relpath(file, output))
         if name in part_names or is_part_name(name):
-            raise unfinished(output)
+            raise unfinished_output_error(output)
 
 
-def unfinished(folder: str | bytes) -> InputError:
+def unfinished_output_error(folder: str | bytes) -> InputError:
     """Returns the error for a directory or a prefix whose job has not committed."""
     remedy = "wait for the job, or continue it with --resume"
     return InputError(f"the input is the output of an unfinished job: {shown(folder)}: it has no _SUCCESS: {remedy}")

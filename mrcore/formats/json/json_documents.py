@@ -14,7 +14,7 @@ from mrcore.storage.inputs.mapped import show_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.formats.codecs.decompression import Reading
+    from mrcore.formats.codecs.decompression import ReadInto
 
 # The bytes inspected to determine whether a file is a document.
 LOOK_BYTES = 16 << 10
@@ -40,7 +40,7 @@ def is_document(head: bytes) -> bool:
     return rows.partition(b"\n")[2].lstrip().startswith(b"{") or first.rstrip().endswith(b"},")
 
 
-def read_up_to(read: Reading, size: int) -> bytes:
+def read_up_to(read: ReadInto, size: int) -> bytes:
     """Reads and returns ``size`` bytes, or fewer if the input ends first."""
     data = bytearray(size)
     length = 0
@@ -57,13 +57,13 @@ class LinesOfDocuments:
         is_document: whether the text needs this conversion. It is known after the first read.
     """
 
-    def __init__(self, read: Reading, path: bytes, *, is_whole: bool = True) -> None:
+    def __init__(self, read: ReadInto, path: bytes, *, is_whole: bool = True) -> None:
         self._read = read
         self._path = path
         self._is_whole = is_whole
-        self._walk = JsonPass()
-        self._left = memoryview(b"")
-        self._at = 0
+        self._scanner = JsonPass()
+        self._pending_output = memoryview(b"")
+        self._input_offset = 0
         self.is_document = False
 
     def readinto(self, view: memoryview) -> int:
@@ -72,26 +72,26 @@ class LinesOfDocuments:
         Raises:
             BadRecordError: ``is_whole`` is set, but the text ends inside an array or an object.
         """
-        if not self._left:
-            if self._at and not self.is_document:
+        if not self._pending_output:
+            if self._input_offset and not self.is_document:
                 return self._read(view)
-            self._left = memoryview(self._next())
-        count = min(len(view), len(self._left))
-        view[:count] = self._left[:count]
-        self._left = self._left[count:]
+            self._pending_output = memoryview(self._next())
+        count = min(len(view), len(self._pending_output))
+        view[:count] = self._pending_output[:count]
+        self._pending_output = self._pending_output[count:]
         return count
 
     def _next(self) -> bytes:
         """Reads and converts the next piece of input. The first piece determines whether conversion is needed."""
-        piece = read_up_to(self._read, _PIECE if self._at else LOOK_BYTES)
+        piece = read_up_to(self._read, _PIECE if self._input_offset else LOOK_BYTES)
         bom = b""
-        if not self._at:
+        if not self._input_offset:
             self.is_document = is_document(piece)
             bom = BOM if piece.startswith(BOM) else b""
-        self._at += len(piece)
-        if not piece and self._walk.is_open and self._is_whole:
+        self._input_offset += len(piece)
+        if not piece and self._scanner.is_open and self._is_whole:
             raise BadRecordError(
-                f"the JSON ends inside an array, an object or a string: {show_input(self._path)}, byte {self._at}: "
+                f"the JSON ends inside an array, an object or a string: {show_input(self._path)}, byte {self._input_offset}: "
                 "copy the file again if it was truncated, or add the missing bracket or quote"
             )
-        return bom + self._walk.lines(piece[len(bom) :]) if self.is_document else piece
+        return bom + self._scanner.lines(piece[len(bom) :]) if self.is_document else piece

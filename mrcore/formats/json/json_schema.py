@@ -33,7 +33,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-    from mrcore.formats.codecs.decompression import Reading
+    from mrcore.formats.codecs.decompression import ReadInto
     from mrcore.formats.discovery.inputs import Input
 
     Path = tuple[str, ...]
@@ -54,7 +54,7 @@ _INTS = _INT | _LONG | _HUGE
 _NUMBERS = _INTS | _FLOAT
 _EXAMPLES_MAX = 8  # the most mixed-type keys for which the sample is searched for an example string
 _KINDS: dict[type, int] = {int: _INT, float: _FLOAT, bool: _BOOL, dict: _NESTED, list: _NESTED, type(None): 0}
-_HOLDS = {"int": _INT | _LONG, "float": _INT | _FLOAT, "string": _TEXT | _MARKER, "bool": _BOOL}
+_KINDS_BY_TYPE = {"int": _INT | _LONG, "float": _INT | _FLOAT, "string": _TEXT | _MARKER, "bool": _BOOL}
 _NAMES = {
     _INT | _FLOAT: "numbers",
     _LONG | _HUGE: "long integers",
@@ -185,7 +185,7 @@ def stated_json_columns(declared: Iterable[Column]) -> JsonColumns:
     return JsonColumns(tuple(top_level.values()), tuple(inner))
 
 
-def names_documents(paths: Iterable[str | bytes], *, raw: bool) -> bool:
+def may_have_json_documents(paths: Iterable[str | bytes], *, raw: bool) -> bool:
     """Whether any file that the paths match may hold a JSON array or multi-line objects.
 
     With a declared schema, the files need not exist yet, and a named pipe need not have a writer before the job runs.
@@ -246,11 +246,11 @@ class _Sample:
             try:
                 row = decode(line)
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-                row = _tolerant(line)
+                row = _parse_leniently(line)
             if type(row) is dict:
                 if len(self._counts) >= KEYS_MAX:
                     row = {key: value for key, value in row.items() if key in self._counts}
-                self._look(row, ())
+                self._record_kinds(row, ())
                 self._counts.update(dict.fromkeys(row, count))
                 self.rows += count
         self._find_texts(text)
@@ -272,7 +272,7 @@ class _Sample:
             if text := next((text for text in texts if text not in self._nulls and not is_missing(text.encode())), ""):
                 self._texts[key] = text[:60]
 
-    def _look(self, row: dict[str, Any], prefix: Path) -> None:
+    def _record_kinds(self, row: dict[str, Any], prefix: Path) -> None:
         """Records the kind of each value of an object under its key path, recursing into nested objects."""
         kinds = self.kinds
         for key, value in row.items():
@@ -301,7 +301,7 @@ class _Sample:
                 kind |= _NOT_FINITE
             kinds[path] = seen_kinds | kind
             if type(value) is dict and len(path) <= DEPTH_MAX:
-                self._look(value, path)
+                self._record_kinds(value, path)
 
     def keys_of_columns(self, declared_keys: Sequence[str]) -> tuple[set[str], list[str]]:
         """Returns the keys that become columns, including the declared ones, and a note if rare keys are left out."""
@@ -327,7 +327,7 @@ class _Sample:
             return (
                 new_column("json", numbers="int", is_empty=True) if self.is_whole else new_column("json", unseen=True)
             )
-        for kind, allowed_kinds in _HOLDS.items():
+        for kind, allowed_kinds in _KINDS_BY_TYPE.items():
             if not kinds & ~allowed_kinds:
                 return new_column(kind)
         numbers = "float" if kinds & (_FLOAT | _HUGE) else "int" if kinds & _INTS else ""
@@ -358,7 +358,7 @@ class _Sample:
         return notes
 
 
-def _tolerant(line: bytes) -> Any:
+def _parse_leniently(line: bytes) -> Any:
     """Parses a line leniently, preserving only its keys and types. Returns None if its structure is not JSON.
 
     Keys that are not valid Unicode are left out.
@@ -395,7 +395,7 @@ def first_lines(source: Input) -> tuple[bytes, bool, bool]:
     """
     for stream_bytes in (SAMPLE_BYTES, PIPE_BYTES):
         with open_start(source, stream_bytes) as read:
-            is_whole = not source.is_stream or streams.look(source.path, 0, line=False).is_whole
+            is_whole = not source.is_stream or streams.peek_pipe(source.path, 0, line=False).is_whole
             lines = LinesOfDocuments(read, source.path, is_whole=False)
             head = read_up_to(lines.readinto, SAMPLE_BYTES)
             if encoding := utf_16(head):
@@ -432,7 +432,7 @@ def all_lines(source: Input) -> Iterator[bytes]:
         yield rest
 
 
-def _long_lines(piece: bytes, read: Reading) -> tuple[bytes, bool]:
+def _long_lines(piece: bytes, read: ReadInto) -> tuple[bytes, bool]:
     """Samples a file whose first line exceeds the sample size.
 
     Returns:
@@ -445,7 +445,7 @@ def _long_lines(piece: bytes, read: Reading) -> tuple[bytes, bool]:
     return text + b"\n" + rest[:SAMPLE_BYTES].rpartition(b"\n")[0], bool(end)
 
 
-def _outline(piece: bytes, read: Reading) -> tuple[bytes, bytes | None, bytes]:
+def _outline(piece: bytes, read: ReadInto) -> tuple[bytes, bytes | None, bytes]:
     """Reads the long line that starts in ``piece``, and reduces it to an outline of its keys and types.
 
     Returns:

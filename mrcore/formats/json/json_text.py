@@ -78,7 +78,7 @@ def json_encoder(default: Callable[[Any], Any]) -> Callable[[Any], str]:
         try:
             return encode(value)
         except ValueError:
-            return _spelled(_without_nan(value), encode)
+            return _encode_with_decimals(_without_nan(value), encode)
 
     return text_of
 
@@ -126,16 +126,16 @@ def json_normalizer() -> JsonNormalizer:
     return JsonNormalizer(normalize)
 
 
-def _spelled(value: Any, encode: Callable[[Any], str]) -> str:
+def _encode_with_decimals(value: Any, encode: Callable[[Any], str]) -> str:
     """Serializes a value to JSON recursively, writing each ``Decimal`` as an exact number."""
     if type(value) is Decimal:
         return format(value, "f") if value.is_finite() else "null"
     if isinstance(value, dict):
         keys = [encode({key: 0})[1:-2] for key in value]  # "key":
-        values = [_spelled(item, encode) for item in value.values()]
+        values = [_encode_with_decimals(item, encode) for item in value.values()]
         return "{" + ",".join([key + item for key, item in zip(keys, values, strict=True)]) + "}"
     if isinstance(value, list | tuple):
-        return "[" + ",".join([_spelled(item, encode) for item in value]) + "]"
+        return "[" + ",".join([_encode_with_decimals(item, encode) for item in value]) + "]"
     return encode(value)
 
 

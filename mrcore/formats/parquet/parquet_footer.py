@@ -19,8 +19,15 @@ from mrcore.formats.arrow import pandas_index
 from mrcore.formats.arrow.arrow_library import NeedsArrow
 from mrcore.formats.arrow.arrow_types import FieldType
 from mrcore.formats.parquet.parquet_schema import BYTE_ARRAY, INT64, Leaf, parse_schema
-from mrcore.formats.parquet.parquet_statistics import DAY_UNITS, FIRST_DAY, LAST_DAY, Statistics, counts_of, range_of
-from mrcore.formats.parquet.parquet_writers import Trust, ends_of, trust_in, writer_of
+from mrcore.formats.parquet.parquet_statistics import (
+    DAY_UNITS,
+    FIRST_DAY,
+    LAST_DAY,
+    Statistics,
+    integer_bounds,
+    range_of,
+)
+from mrcore.formats.parquet.parquet_writers import Trust, bounds_category, trust_in, writer_of
 from mrcore.formats.parquet.spark_calendar import Calendar, first_unchanged_day, legacy_marks
 from mrcore.formats.row_form import PLAIN_TYPES, Parquet
 from mrcore.kernels.formats.thrift import BINARY, INT, INT_SET, STRUCTS, read_struct
@@ -55,10 +62,10 @@ _FILE = (None, STRUCTS, None, STRUCTS, STRUCTS, BINARY, STRUCTS, ())
 _PAIR = (BINARY, BINARY)
 _ORDER = ((),)
 _ROW_GROUP = (STRUCTS, INT, INT)
-_PLACE = (INT, INT_SET, None, INT, INT, INT, INT, None, INT, None, INT)
-_CHUNK = (BINARY, None, (*_PLACE, *[None] * 4, (INT,)))
+_COLUMN_METADATA = (INT, INT_SET, None, INT, INT, INT, INT, None, INT, None, INT)
+_CHUNK = (BINARY, None, (*_COLUMN_METADATA, *[None] * 4, (INT,)))
 _SIZE = (None, None, (*[None] * 5, INT))
-_NO_PLACE: list[Any] = [None] * 16
+_NO_COLUMN_METADATA: list[Any] = [None] * 16
 _STATISTICS = (None, None, (*[None] * 4, INT, *[None] * 6, (BINARY, BINARY, INT, None, BINARY, BINARY)))
 
 
@@ -101,7 +108,7 @@ class Chunk(NamedTuple):
     is_external: bool
 
 
-class _Usable(NamedTuple):
+class _UsableStatistics(NamedTuple):
     """Records which statistics of a column can be trusted.
 
     Attributes:
@@ -154,7 +161,7 @@ class Footer:
         self._padding = _OLD_HEADER_BYTES if program == "parquet-mr" and version < (1, 2, 9) else 0
         self._trust = trust_in(self.writer) if form.use_statistics else frozenset()
         self._has_arrow_schema = arrow_schema is not None
-        self._usable: dict[int, _Usable] = {}  # by leaf number
+        self._usable: dict[int, _UsableStatistics] = {}  # by leaf number
         self._ranges: dict[tuple[int, int, str], Range] = {}
         self.marks = legacy_marks(metadata, program, form.rebase_dates)
         self.pandas_metadata = metadata.get(pandas_index.KEY) if form.pandas_index else None
@@ -225,7 +232,9 @@ class Footer:
             if chunks is None or len(chunks) != len(leaves) + 1 or size is None or rows is None or rows < 0:
                 raise self.damaged(f"row group {number} does not match the schema")
             offsets.append(chunks)
-            values, _, _, _, first_page, _, dictionary = (self._struct(chunks[0], _CHUNK)[2] or _NO_PLACE)[4:11]
+            values, _, _, _, first_page, _, dictionary = (self._struct(chunks[0], _CHUNK)[2] or _NO_COLUMN_METADATA)[
+                4:11
+            ]
             start = dictionary or first_page or 0
             if rows and not 0 < start < self._end:
                 raise self.damaged(f"row group {number} is outside the file")
@@ -242,7 +251,7 @@ class Footer:
             size = len(self.index.page(group.first_row, group.rows))
             return Chunk(0, size, size, size, group.rows, codec=0, encodings=0, has_dictionary=False, is_external=False)
         other_file, _, metadata = self._struct(self._chunks[group.number][leaf.number], _CHUNK)
-        metadata = metadata or _NO_PLACE
+        metadata = metadata or _NO_COLUMN_METADATA
         physical, encodings, _, codec, values, uncompressed, size, _, start, _, dictionary = metadata[:11]
         if None in (encodings, codec, values, uncompressed, size, start) or physical != leaf.physical:
             raise self._bad_chunk(group, leaf, "does not match the schema")
@@ -261,7 +270,9 @@ class Footer:
     def size_of(self, group: RowGroup, leaves: Sequence[Leaf]) -> int:
         """Returns the total uncompressed size of these leaf columns in a row group, in bytes."""
         chunks = self._chunks[group.number]
-        return sum([max(0, (self._struct(chunks[leaf.number], _SIZE)[2] or _NO_PLACE)[5] or 0) for leaf in leaves])
+        return sum(
+            [max(0, (self._struct(chunks[leaf.number], _SIZE)[2] or _NO_COLUMN_METADATA)[5] or 0) for leaf in leaves]
+        )
 
     def record_batch_rows(self, group: RowGroup, names: Sequence[str]) -> int:
         """Returns the rows per record batch for these columns, reduced for long values so that it fits in memory."""
@@ -286,7 +297,7 @@ class Footer:
             self._usable[leaf.number] = self._find_usable(leaf)
         return self._statistics(group, leaf, self._usable[leaf.number])
 
-    def _statistics(self, group: RowGroup, leaf: Leaf, usable: _Usable) -> Statistics:
+    def _statistics(self, group: RowGroup, leaf: Leaf, usable: _UsableStatistics) -> Statistics:
         """Decodes the statistics of a column chunk, keeping only the parts that ``usable`` allows."""
         metadata = self._struct(self._chunks[group.number][leaf.number], _STATISTICS)[2]
         if metadata is None or metadata[4] is None or metadata[-1] is None:
@@ -298,17 +309,17 @@ class Footer:
             min_value, max_value = (signed_min, signed_max) if usable.signed_ends else (None, None)
         statistics = Statistics(metadata[4], nulls, min_value, max_value)
         if usable.unchanged is not None:
-            bounds = counts_of(statistics, leaf)
+            bounds = integer_bounds(statistics, leaf)
             if bounds is None or not all(bound in usable.unchanged for bound in bounds):
                 return Statistics(metadata[4], nulls)
         return statistics
 
-    def _find_usable(self, leaf: Leaf) -> _Usable:
+    def _find_usable(self, leaf: Leaf) -> _UsableStatistics:
         """Determines which statistics of a column can be trusted, from the writer, the type and the column order."""
         trust = self._trust
         if Trust.DICTIONARIES not in trust and self._may_be_dictionary(leaf):
-            return _Usable()
-        category = ends_of(leaf)
+            return _UsableStatistics()
+        category = bounds_category(leaf)
         if self._orders is None:  # then the format leaves the meaning of min_value and max_value undefined
             is_type_order = Trust.IMPLIED_ORDER in trust
             is_other_order = False
@@ -316,7 +327,7 @@ class Footer:
             is_listed = len(self._orders) - 1 == len(self.schema.leaves)
             is_type_order = is_listed and self._struct(self._orders[leaf.number], _ORDER)[0] is not None
             is_other_order = not is_type_order
-        return _Usable(
+        return _UsableStatistics(
             ends=category in trust and is_type_order,
             signed_ends=category in trust and category in (Trust.SIGNED, Trust.FLOATS) and not is_other_order,
             no_nulls=Trust.NO_NULLS in trust,
@@ -368,7 +379,7 @@ class Footer:
         statistics = self.statistics(group, leaf)
         if statistics.nulls == statistics.values or not group.rows:
             return 0, statistics.values
-        bounds = counts_of(statistics, leaf)
+        bounds = integer_bounds(statistics, leaf)
         return bounds and (max(map(abs, bounds)), statistics.values)
 
     @functools.cached_property
@@ -400,11 +411,11 @@ class Footer:
     def magnitudes(self, path: tuple[str, ...]) -> Iterator[tuple[int, int]]:
         """Yields a column's largest absolute value and value count in each row group, or raises ``NeedsArrow``."""
         for group in self.row_groups:
-            if (magnitude := self.magnitude(group, path) or self._doubtful_magnitude(group, path)) is None:
+            if (magnitude := self.magnitude(group, path) or self._untrusted_magnitude(group, path)) is None:
                 raise NeedsArrow
             yield magnitude
 
-    def _doubtful_magnitude(self, group: RowGroup, path: tuple[str, ...]) -> tuple[int, int] | None:
+    def _untrusted_magnitude(self, group: RowGroup, path: tuple[str, ...]) -> tuple[int, int] | None:
         """Returns :meth:`magnitude` from untrusted statistics, but only if pyarrow is not there to read the values.
 
         This is safe because the result only selects a type, and a value that does not fit that type is an error.
@@ -414,7 +425,7 @@ class Footer:
         leaf = self._leaves.get(path)
         if leaf is None or importlib.util.find_spec("pyarrow") is not None:
             return None
-        bounds = counts_of(self._statistics(group, leaf, _Usable(ends=True)), leaf)
+        bounds = integer_bounds(self._statistics(group, leaf, _UsableStatistics(ends=True)), leaf)
         return bounds and (max(map(abs, bounds)), group.rows)
 
 

@@ -17,7 +17,7 @@ import struct
 from typing import Any
 
 from mrcore.errors import BadRecordError
-from mrcore.formats.arrow.arrow_leaves import changed_batch, changed_schema, leaf_types
+from mrcore.formats.arrow.arrow_leaves import transform_batch_leaves, transform_schema_leaves, leaf_types
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import interval_type
 from mrcore.formats.parquet.parquet_schema import CONVERTED_INTERVAL
@@ -78,7 +78,7 @@ def parquet_writer(file: Any, schema: Any, options: dict[str, Any]) -> Any:
     return import_pyarrow().parquet.ParquetWriter(file, schema, **options)
 
 
-class _HeldEnd:
+class _FooterCapturingFile:
     """A file wrapper that forwards writes until ``held`` is set, and then buffers them to capture the footer."""
 
     closed = False
@@ -104,20 +104,20 @@ class _IntervalWriter:
         arrow = import_pyarrow()
         leaves = list(leaf_types(schema))
         self._file = file
-        self._end = _HeldEnd(file)
+        self._end = _FooterCapturingFile(file)
         self._is_interval = [kind == interval_type() for _, kind in leaves]
         self._changes = {path: interval_bytes for path, kind in leaves if kind == interval_type()}
-        self._schema = changed_schema(schema, self._changes)
+        self._schema = transform_schema_leaves(schema, self._changes)
         # Intervals have no order, so the format allows no statistics for them.
         ordered = [path[0] for path, _ in leaves if len(path) == 1 and path not in self._changes]
         target = arrow.PythonFile(self._end, mode="w")
         self._writer = arrow.parquet.ParquetWriter(target, self._schema, write_statistics=ordered, **options)
 
     def write_batch(self, batch: Any) -> None:
-        self._writer.write_batch(changed_batch(batch, self._changes))
+        self._writer.write_batch(transform_batch_leaves(batch, self._changes))
 
     def write_table(self, table: Any, row_group_size: int) -> None:
-        batches = [changed_batch(batch, self._changes) for batch in table.to_batches()]
+        batches = [transform_batch_leaves(batch, self._changes) for batch in table.to_batches()]
         self._writer.write_table(import_pyarrow().Table.from_batches(batches, self._schema), row_group_size)
 
     def close(self) -> None:

@@ -129,7 +129,7 @@ def parse_schema(elements: bytes, count: int, stored: bytes | None) -> Schema:
     columns = list[tuple[str, Leaf | None]]()
     offset = 0
     groups: list[list[Any]] = []  # a stack of open groups: name, remaining children, and repetition
-    arrow_fields: Sequence[_Original | None] | None = None
+    arrow_fields: Sequence[_ArrowField | None] | None = None
     for number in range(count):
         fields, offset = read_struct(elements, offset, _ELEMENT)
         physical, width, repetition, name, children, converted, scale, precision, _, logical = fields
@@ -139,7 +139,7 @@ def parse_schema(elements: bytes, count: int, stored: bytes | None) -> Schema:
             raise ValueError("the schema is not a tree")
         if not number:
             groups.append(["", children or 0])
-            arrow_fields = None if stored is None else _originals(stored, children or 0)
+            arrow_fields = None if stored is None else _parse_arrow_fields(stored, children or 0)
             continue
         groups[-1][1] -= 1
         path = (*[group[0] for group in groups[1:]], name.decode())
@@ -153,7 +153,7 @@ def parse_schema(elements: bytes, count: int, stored: bytes | None) -> Schema:
             annotation = _annotation(logical, converted, precision, scale)
             field_type = leaf_type(physical, width or 0, annotation) if is_flat else None
             if field_type is not None and arrow_fields is not None:
-                field_type = _restored(field_type, annotation, arrow_fields[len(columns)])
+                field_type = _refine_with_arrow_field(field_type, annotation, arrow_fields[len(columns)])
             unit = annotation[2] if annotation[0] == "timestamp" else ""
             bits, is_signed = annotation[1:] if annotation[0] == "int" else (0, True)
             is_optional = repetition == OPTIONAL
@@ -258,7 +258,7 @@ _LAYOUTS = {
 }  # fmt: skip
 
 
-class _Original(NamedTuple):
+class _ArrowField(NamedTuple):
     """A field of the Arrow schema that is stored under ``ARROW:schema``."""
 
     code: int  # the type's number in Schema.fbs
@@ -270,11 +270,11 @@ class _Original(NamedTuple):
 
 def zone_in(name: str) -> str:
     """Returns the time zone of the timestamp type that a ``Column.arrow`` string encodes, or an empty string."""
-    (original,) = _originals(name.removeprefix("ipc:").encode(), 1) if name.startswith("ipc:") else (None,)
+    (original,) = _parse_arrow_fields(name.removeprefix("ipc:").encode(), 1) if name.startswith("ipc:") else (None,)
     return "" if original is None else original.zone.decode(errors="replace")
 
 
-def _originals(stored: bytes, count: int) -> Sequence[_Original | None]:
+def _parse_arrow_fields(stored: bytes, count: int) -> Sequence[_ArrowField | None]:
     """Parses the ``count`` fields of a base64 Arrow schema, with None for those that only pyarrow can interpret."""
     try:
         message = binascii.a2b_base64(stored)
@@ -283,13 +283,13 @@ def _originals(stored: bytes, count: int) -> Sequence[_Original | None]:
         if flatbuffers.scalar(buffer, root, 1, "B") == 1 and (schema := flatbuffers.child(buffer, root, 2)):
             fields = flatbuffers.tables(buffer, schema, 1)
             if len(fields) == count:
-                return [_original(buffer, field) for field in fields]
+                return [_parse_arrow_field(buffer, field) for field in fields]
     except (binascii.Error, struct.error):
         return [None] * count
     return [None] * count
 
 
-def _original(buffer: bytes, field: int) -> _Original | None:
+def _parse_arrow_field(buffer: bytes, field: int) -> _ArrowField | None:
     """Parses the Arrow field at offset ``field``. Returns None for extension types and incomplete fields."""
     keys = [flatbuffers.string(buffer, pair, 0) for pair in flatbuffers.tables(buffer, field, 6)]
     code = flatbuffers.scalar(buffer, field, 2, "B")
@@ -305,12 +305,14 @@ def _original(buffer: bytes, field: int) -> _Original | None:
             return None
         index = flatbuffers.scalar(buffer, indices, 0, "i"), flatbuffers.scalar(buffer, indices, 1, "B")
     is_ordered = bool(dictionary and flatbuffers.scalar(buffer, dictionary, 2, "B"))
-    return _Original(
+    return _ArrowField(
         code, size, flatbuffers.string(buffer, details, 1) if code == _TIMESTAMP else b"", index, is_ordered
     )
 
 
-def _restored(field_type: FieldType, annotation: tuple[Any, ...], original: _Original | None) -> FieldType | None:
+def _refine_with_arrow_field(
+    field_type: FieldType, annotation: tuple[Any, ...], original: _ArrowField | None
+) -> FieldType | None:
     """Refines a Parquet type with its original Arrow type. Returns None if only pyarrow can determine the result."""
     if original is None:
         return None

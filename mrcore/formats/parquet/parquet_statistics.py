@@ -62,7 +62,7 @@ def range_of(statistics: Statistics, leaf: Leaf, kind: str) -> Range:
         or {kind, stored_kind} == {"string", "binary"}
     )
     try:  # other conversions, such as int to text, change the order
-        bounds = _ends(statistics, leaf, stored_kind) if has_same_order or (has_nan and is_number) else None
+        bounds = _decode_bounds(statistics, leaf, stored_kind) if has_same_order or (has_nan and is_number) else None
     except (ValueError, OverflowError):  # a time outside Python's range
         bounds = None
     if bounds is None or bounds[0] > bounds[1]:
@@ -71,7 +71,7 @@ def range_of(statistics: Statistics, leaf: Leaf, kind: str) -> Range:
     return Range(minimum, maximum, has_nulls, has_values, has_nan, type(minimum) is bytes)
 
 
-def _ends(statistics: Statistics, leaf: Leaf, kind: str) -> tuple[Any, Any] | None:
+def _decode_bounds(statistics: Statistics, leaf: Leaf, kind: str) -> tuple[Any, Any] | None:
     """Decodes the minimum and the maximum as values of type ``kind``. Returns None if they are missing or invalid."""
     if statistics.least is None or statistics.most is None:
         return None
@@ -85,7 +85,7 @@ def _ends(statistics: Statistics, leaf: Leaf, kind: str) -> tuple[Any, Any] | No
         (low,) = struct.unpack(code, statistics.least)
         (high,) = struct.unpack(code, statistics.most)
         return None if math.isnan(low) or math.isnan(high) else (low, high)
-    if (raw_bounds := counts_of(statistics, leaf)) is None or kind == "int":
+    if (raw_bounds := integer_bounds(statistics, leaf)) is None or kind == "int":
         return raw_bounds
     minimum, maximum = raw_bounds
     if kind == "bool":
@@ -97,7 +97,7 @@ def _ends(statistics: Statistics, leaf: Leaf, kind: str) -> tuple[Any, Any] | No
     return value_of(kind, minimum), value_of(kind, maximum)
 
 
-def counts_of(statistics: Statistics, leaf: Leaf) -> tuple[int, int] | None:
+def integer_bounds(statistics: Statistics, leaf: Leaf) -> tuple[int, int] | None:
     """Decodes the minimum and the maximum as ints, unscaled for decimals. Returns None if missing or invalid."""
     if not statistics.least or not statistics.most:
         return None

@@ -108,7 +108,7 @@ def writer_of(created_by: str | None) -> tuple[str, Version]:
     return program, (major, minor, patch - is_prerelease)
 
 
-def ends_of(leaf: Leaf) -> Trust | None:
+def bounds_category(leaf: Leaf) -> Trust | None:
     """Returns the trust category of a column's min and max, or None if its type has no order."""
     if leaf.physical == INT96 or leaf.annotation[0] in ("interval", "other"):
         return None

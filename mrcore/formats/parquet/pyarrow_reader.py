@@ -7,8 +7,21 @@ from typing import Any
 
 from mrcore.errors import BadRecordError, InputError, did_you_mean, shown
 from mrcore.formats.arrow import pandas_index
-from mrcore.formats.arrow.arrow_arrays import addresses_of, decoded, is_as_stated, native_array, objects_of, typed_array
-from mrcore.formats.arrow.arrow_leaves import changed_batch, changed_schema, leaf_types, value_types, values_at
+from mrcore.formats.arrow.arrow_arrays import (
+    addresses_of,
+    decoded,
+    is_readable_without_cast,
+    native_array,
+    objects_of,
+    typed_array,
+)
+from mrcore.formats.arrow.arrow_leaves import (
+    transform_batch_leaves,
+    transform_schema_leaves,
+    leaf_types,
+    value_types,
+    values_at,
+)
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import (
     STORED,
@@ -49,7 +62,7 @@ SIZE_BYTES = 4  # the length prefix of each plain-encoded string
 BATCH_ROWS = RECORD_BATCH_ROWS
 INT96_ROWS = 1 << 10  # the rows of each row group that are checked for nanoseconds
 _DECIMALS = (*DECIMALS, *WIDE_DECIMALS)
-_BECOMES = {
+_READABLE_AS = {
     "int": ("float", "string", "uint64", *_DECIMALS),
     "binary": ("string",),
     "string": ("binary",),
@@ -96,7 +109,7 @@ class TableFile:
 
     def _schema_as_read(self, stored: Any) -> Any:
         """Returns the stored schema with the leaf conversions applied and the pandas index column added."""
-        schema = changed_schema(stored, self._changes) if self._changes else stored
+        schema = transform_schema_leaves(stored, self._changes) if self._changes else stored
         if self._index is None:
             return schema
         metadata = dict(schema.metadata or {})
@@ -115,7 +128,7 @@ class TableFile:
         index = self._index if self._index is not None and (self._index.name,) in paths else None
         for batch in batches:
             if self._changes:
-                batch = changed_batch(batch, self._changes)
+                batch = transform_batch_leaves(batch, self._changes)
             if index is not None:
                 values = index.values[first_row : first_row + batch.num_rows]
                 batch = batch.append_column(index.name, self._arrow.array(values, self._arrow.int64()))
@@ -130,16 +143,16 @@ class TableFile:
 
         return self._arrow.PythonFile(open_file(remote), mode="r")
 
-    def _try(self, action: Any) -> Any:
+    def _call_checked(self, action: Any) -> Any:
         """Calls ``action`` and returns its result, reporting pyarrow and I/O errors as a corrupt file."""
         try:
             return action()
         except (self._arrow.ArrowException, OSError, UnicodeDecodeError, *self.errors) as error:
             raise self._damaged(str(error).partition("\n")[0]) from error
 
-    def _tried(self, batches: Iterator[Batch]) -> Iterator[Batch]:
+    def _iterate_checked(self, batches: Iterator[Batch]) -> Iterator[Batch]:
         """Yields the batches, reporting pyarrow and I/O errors as a corrupt file."""
-        while (batch := self._try(lambda: next(batches, None))) is not None:
+        while (batch := self._call_checked(lambda: next(batches, None))) is not None:
             yield batch
 
     def _damaged(self, reason: str) -> InputError:
@@ -271,7 +284,7 @@ class TableFile:
                 continue
             if stored_type == "string" and column.type in NUMBERS and self.has_only_markers(path):
                 continue
-            if column.type not in (stored_type, *_BECOMES.get(stored_type, ())) and not self.is_null(path):
+            if column.type not in (stored_type, *_READABLE_AS.get(stored_type, ())) and not self.is_null(path):
                 mismatch = f"{shown(self._path)}: {name!r} is {stored_type}, not {column.type}"
                 raise InputError(f"column type mismatch: {mismatch}: state its actual type")
 
@@ -288,7 +301,7 @@ class TableFile:
         indices = arrow.array(rows, arrow.int64())
         return [array.cast(without_views(array.type, is_coded=True)).take(indices) for array in arrays]
 
-    def as_stated(self, arrays: Sequence[Any], columns: Sequence[Column]) -> list[Any]:
+    def cast_to_column_types(self, arrays: Sequence[Any], columns: Sequence[Column]) -> list[Any]:
         """Casts arrays to the types of their columns, as user functions receive them.
 
         Timestamps become UTC, without a time zone and without nanoseconds.
@@ -337,7 +350,7 @@ class TableFile:
         return converted
 
     def objects_of(self, array: Any, column: Column) -> list[Any]:
-        """Converts an array from :meth:`as_stated` to Python objects, and reports truncated nanoseconds.
+        """Converts an array from :meth:`cast_to_column_types` to Python objects, and reports truncated nanoseconds.
 
         Raises:
             InputError: a value cannot be represented in Python.
@@ -372,7 +385,7 @@ class TableFile:
             if is_cell(column.type):
                 native_arrays.append(self._cells(array, column))
                 continue
-            if column.arrow.startswith(STORED) or not is_as_stated(arrow, array.type, column.type):
+            if column.arrow.startswith(STORED) or not is_readable_without_cast(arrow, array.type, column.type):
                 array = self._typed(array, column, columns)
             native_arrays.append(native_array(array, column.type))
         return addresses_of(native_arrays), native_arrays
@@ -385,7 +398,7 @@ class TableFile:
         array = self._typed(array, logical, ())
         place = f"{shown(self._path)}, column {column.name}"
         try:
-            cells = self._try(lambda: column_cells(array, column.type))
+            cells = self._call_checked(lambda: column_cells(array, column.type))
         except OverflowError as error:
             self.objects_of(array.slice(error.args[0], 1), logical)  # raises a specific error for invalid text or times
             raise InputError(
@@ -427,15 +440,15 @@ class ParquetFile(TableFile):
     def __init__(self, fd: int, path: bytes, form: Parquet = DEFAULT_FORM) -> None:
         global _last
         super().__init__(path)
-        self._place = self._source(fd)
+        self._arrow_source = self._source(fd)
         self._footer = open_footer(fd, path, form)
         if (last := _last) is None or last[0] is not self._footer:  # another thread may replace it
             self._file = self._open()
-            last = (self._footer, self._file.metadata, self._try(lambda: self._file.schema_arrow))
+            last = (self._footer, self._file.metadata, self._call_checked(lambda: self._file.schema_arrow))
             _last = last
         else:
             self._file = self._open(metadata=last[1])
-        self._coded: dict[tuple[str, ...], Any] = {}
+        self._dictionary_readers: dict[tuple[str, ...], Any] = {}
         self._index = self._footer.index
         self._plan_changes(last[2])
         self.schema = self._schema_as_read(last[2])
@@ -458,8 +471,8 @@ class ParquetFile(TableFile):
         """Opens a pyarrow reader on the file, with page checksum verification and the given extra options."""
         # In nanoseconds, the timestamps of Spark, Hive and Impala would wrap around outside of the years 1677 to 2262.
         settings = {"pre_buffer": False, "memory_map": False, "coerce_int96_timestamp_unit": "us", **options}
-        return self._try(
-            lambda: self._arrow.parquet.ParquetFile(self._place, page_checksum_verification=True, **settings)
+        return self._call_checked(
+            lambda: self._arrow.parquet.ParquetFile(self._arrow_source, page_checksum_verification=True, **settings)
         )
 
     @property
@@ -482,15 +495,15 @@ class ParquetFile(TableFile):
         """Yields these columns of a row group in record batches. ``coded`` allows dictionary-encoded strings."""
         columns = [".".join(path) for path in self._stored_paths(paths)]
         file = self._file
-        names = self._repeated(group, columns) if coded else ()
+        names = self._dictionary_columns(group, columns) if coded else ()
         if names:
-            if names not in self._coded:
-                self._coded[names] = self._open(read_dictionary=list(names), metadata=file.metadata)
-            file = self._coded[names]
+            if names not in self._dictionary_readers:
+                self._dictionary_readers[names] = self._open(read_dictionary=list(names), metadata=file.metadata)
+            file = self._dictionary_readers[names]
         self._check_int96(group, columns)
         rows = min(BATCH_ROWS, self._footer.record_batch_rows(group, columns))
         batches = file.iter_batches(rows, row_groups=[group.number], columns=columns, use_threads=False)
-        yield from self._as_read(self._tried(batches), group.first_row, paths)
+        yield from self._as_read(self._iterate_checked(batches), group.first_row, paths)
 
     def all_batches(self) -> Iterator[Batch]:
         """Yields all rows of the file, with all columns."""
@@ -506,7 +519,7 @@ class ParquetFile(TableFile):
         from pyarrow import compute  # slow to import
 
         def first(file: Any) -> Any:
-            return self._try(lambda: next(file.iter_batches(INT96_ROWS, [group.number], names, False), None))
+            return self._call_checked(lambda: next(file.iter_batches(INT96_ROWS, [group.number], names, False), None))
 
         coarse = first(self._file)
         int64 = self._arrow.int64()
@@ -515,7 +528,7 @@ class ParquetFile(TableFile):
             if not compute.multiply(coarse[name].cast(int64), 1000).equals(fine[name].cast(int64)):  # both wrap around
                 report_truncated(name, self._path, is_int96=True)
 
-    def _repeated(self, group: RowGroup, columns: Sequence[str]) -> tuple[str, ...]:
+    def _dictionary_columns(self, group: RowGroup, columns: Sequence[str]) -> tuple[str, ...]:
         """Returns the string columns of a row group that are compactly dictionary-encoded, and best read that way."""
         names = []
         for name in columns:

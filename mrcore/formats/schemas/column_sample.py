@@ -33,14 +33,14 @@ def texts_of(
     """
     with reading(source.path):
         if isinstance(form, Csv):
-            batches = _of_csv(source, form, [column.name for column in columns], sample_bytes)
+            batches = _sample_csv(source, form, [column.name for column in columns], sample_bytes)
         else:
-            batches = _of_json(source, [column.path or (column.name,) for column in columns], sample_bytes)
+            batches = _sample_json(source, [column.path or (column.name,) for column in columns], sample_bytes)
         for batch in batches:
             yield [[text for text in texts if text not in form.nulls] for texts in batch] if form.nulls else batch
 
 
-def _of_csv(source: Input, form: Csv, names: list[str], sample_bytes: int) -> Iterator[list[list[str]]]:
+def _sample_csv(source: Input, form: Csv, names: list[str], sample_bytes: int) -> Iterator[list[list[str]]]:
     """Yields batches of values of the named columns from the start of a CSV file, or nothing if it lacks one."""
     from mrcore.formats.csv.csv_header import read_header, reader_of
 
@@ -77,7 +77,7 @@ def _lines(columns: Columns, index: int) -> list[str]:
     return columns.text(index).decode(errors="replace").split("\n")[:-1]
 
 
-def _of_json(source: Input, paths: list[tuple[str, ...]], sample_bytes: int) -> Iterator[list[list[str]]]:
+def _sample_json(source: Input, paths: list[tuple[str, ...]], sample_bytes: int) -> Iterator[list[list[str]]]:
     """Yields batches of the string values at these key paths, from the start of a JSON file."""
     from mrcore.formats.json.json_documents import LinesOfDocuments, read_up_to
 

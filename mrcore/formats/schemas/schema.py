@@ -17,7 +17,7 @@ import re
 
 import msgspec
 
-from mrcore.base.urls import is_url, unfolded
+from mrcore.base.urls import is_url, fspath_or_url
 from mrcore.errors import UsageError, shown
 from mrcore.formats.discovery.paths import Paths
 from mrcore.formats.row_form import WIDE_TYPES, Column, check_type
@@ -62,16 +62,16 @@ def read_schema(given: Given, *, is_json: bool = False, is_wide: bool = False) -
         InputError: there is no such file.
     """
     if isinstance(given, str | bytes | os.PathLike):
-        path = os.fsencode(unfolded(given))
+        path = os.fsencode(fspath_or_url(given))
         if is_url(path):
             with local_copy(path := os.fsencode(Paths([path])[0]), must_exist=True) as copy:
-                entries = _parsed(read_source(copy).decode("utf-8", "replace"), shown(path))
+                entries = _parse_schema_text(read_source(copy).decode("utf-8", "replace"), shown(path))
                 place = shown(path)
         elif os.path.lexists(path) or not (b" " in path or b"\n" in path):
-            entries = _parsed(read_source(path).decode("utf-8", "replace"), shown(path))
+            entries = _parse_schema_text(read_source(path).decode("utf-8", "replace"), shown(path))
             place = shown(path)
         else:
-            entries = _parsed(os.fsdecode(path), "schema")
+            entries = _parse_schema_text(os.fsdecode(path), "schema")
             place = "schema"
     else:
         entries = [_Stated(name, kind) for name, kind in given.items()]
@@ -101,7 +101,7 @@ def show_schema(columns: Collection[Column]) -> list[dict[str, object]]:
     return entries
 
 
-def _parsed(text: str, place: str) -> list[_Stated]:
+def _parse_schema_text(text: str, place: str) -> list[_Stated]:
     """Parses schema text, either JSON or ``name type`` entries. ``place`` names its source in errors."""
     if text.lstrip().startswith("{"):
         try:

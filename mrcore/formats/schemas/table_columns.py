@@ -33,7 +33,7 @@ WIDE_PLACES = 12
 """At this decimal scale, 64 bits reach only 9 million, which ordinary sums and filter bounds exceed."""
 
 
-class Described(Protocol):
+class SchemaSource(Protocol):
     """The information about a file that schema unification needs.
 
     Implemented by :class:`mrcore.formats.parquet.pyarrow_reader.TableFile` and
@@ -66,7 +66,7 @@ class _Files(NamedTuple):
 
 
 def find_table_columns(
-    inputs: Sequence[Input], open_file: Callable[[int, bytes], Described], stated: Sequence[Column] = ()
+    inputs: Sequence[Input], open_file: Callable[[int, bytes], SchemaSource], stated: Sequence[Column] = ()
 ) -> tuple[Column, ...]:
     """Returns the union of the files' columns, followed by the fields of their structs, which have a ``path``.
 
@@ -80,7 +80,7 @@ def find_table_columns(
         UsageError: pyarrow is missing.
         NeedsArrow: ``open_file`` returns footers, and they lack needed information.
     """
-    resolver = _Look(open_file)
+    resolver = _ColumnResolver(open_file)
     schemas = dict[object, _Files]()
     last_group = _Files({}, [])  # the files with the same schema as the previous file
     with expect_footers(inputs):
@@ -151,14 +151,14 @@ def as_growing(column: Column) -> Column:
     return replace(column, optional=True)
 
 
-class _Look:
+class _ColumnResolver:
     """Determines the unified type of each column, reading the files where their schemas are not enough.
 
     Attributes:
         text_numbers: the distinct values of ``text_numbers_metadata.KEY`` in the files read so far.
     """
 
-    def __init__(self, open_file: Callable[[int, bytes], Described]) -> None:
+    def __init__(self, open_file: Callable[[int, bytes], SchemaSource]) -> None:
         self._open_file = open_file
         self.text_numbers: dict[bytes, None] = {}
 
@@ -181,7 +181,7 @@ class _Look:
         self.text_numbers[file.metadata.get(text_numbers_metadata.KEY, b"")] = None
         return file.fields
 
-    def _opened(self, files: _Files) -> Iterator[Described]:
+    def _opened(self, files: _Files) -> Iterator[SchemaSource]:
         """Opens each file of a group in turn, and closes it before the next."""
         for source in files.inputs:
             with open_input(source.path, source.state) as fd:

@@ -200,11 +200,11 @@ class TimeSample:
         return self.orders[0] if len(self.orders) == 1 else ""
 
     @property
-    def is_open(self) -> bool:
+    def is_order_unresolved(self) -> bool:
         """Whether most times are numeric dates, and the values do not determine the order of day and month."""
         return self.numeric > self.common and not self.order
 
-    def question(self, name: str, option: str) -> str:
+    def explain_unresolved_order(self, name: str, option: str) -> str:
         """Explains why the date order is unresolved, and how to declare it.
 
         ``option`` has the placeholder ``ORDER``.

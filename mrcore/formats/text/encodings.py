@@ -12,7 +12,7 @@ import codecs
 import functools
 
 from mrcore.errors import UsageError
-from mrcore.formats.codecs.decompression import ERRORS, open_text
+from mrcore.formats.codecs.decompression import ERROR_HANDLER_SEPARATOR, open_text
 from mrcore.storage.filesystem.files import reading
 
 TYPE_CHECKING = False
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 BOM = "\ufeff"
 _READ_BYTES = 1 << 20
 _PLAIN = ("utf-8", "ascii", "iso8859-1", "cp1252")  # known to be safe without testing
-_LETTERS = ((), (10,), (10, 98), (65, 10), (0xA1, 10, 98))  # appended to each of the 256 bytes as test input
+_TRIAL_SUFFIXES = ((), (10,), (10, 98), (65, 10), (0xA1, 10, 98))  # appended to each of the 256 bytes as test input
 _TRIALS = (  # escapes and shift states of various encodings, around a newline
     rb"\n", rb"\x0a", rb"\u000a", rb"\012", b"+AAo-", b"~\n~{", b"~{<:\n<:~}", b"\x1b$B$\"\n$\"\x1b(B", b"=0A",
     b"&#10;", b"\x1b$)C\n\x0e\x30\x21\x0f", b"\x1b(J\\\n\\", b"xn--bcher-kva\nxn--bcher-kva",
@@ -40,7 +40,7 @@ def check_encoding(name: object) -> None:
     if name is None:
         return
     codec = codec_name(name)
-    if codec not in _PLAIN and not is_signed(codec) and not _ends_lines_in_0a(codec):
+    if codec not in _PLAIN and not is_utf8_sig(codec) and not _ends_lines_in_0a(codec):
         raise UsageError(
             f"cannot use an encoding whose lines do not all end in the byte 0A: {name!r}: mrcore splits lines at "
             "that byte before decoding them. Convert the text to UTF-8 first, for example with iconv. UTF-16 and "
@@ -59,32 +59,40 @@ def codec_name(name: object) -> str:
 
 
 def is_read_by_lines(decoding: str) -> bool:
-    """Whether each line can be decoded by itself with ``ENCODING:ERRORS``."""
-    encoding = decoding.partition(ERRORS)[0]
+    """Whether each line can be decoded by itself with ``ENCODING:ERROR_HANDLER_SEPARATOR``."""
+    encoding = decoding.partition(ERROR_HANDLER_SEPARATOR)[0]
     return encoding in _PLAIN or _ends_lines_in_0a(encoding)
 
 
 def decoding_of(encoding: str, errors: object) -> str:
-    """Returns ``ENCODING:ERRORS``, which specifies how to handle undecodable bytes, or empty for ``strict``.
+    """Returns ``ENCODING:ERROR_HANDLER_SEPARATOR``, which specifies how to handle undecodable bytes, or empty for
+    ``strict``.
 
     Raises:
         UsageError: ``errors`` is invalid.
     """
     if errors not in ("strict", "replace", "ignore"):
         raise UsageError(f"errors must be 'strict', 'replace' or 'ignore', got {errors!r}")
-    return "" if errors == "strict" else f"{codecs.lookup(encoding).name.removesuffix('-sig')}{ERRORS}{errors}"
+    return (
+        ""
+        if errors == "strict"
+        else f"{codecs.lookup(encoding).name.removesuffix('-sig')}{ERROR_HANDLER_SEPARATOR}{errors}"
+    )
 
 
 def decoded_lines(data: bytes, decoding: str) -> bytes:
-    """Transcodes to UTF-8 with ``ENCODING:ERRORS``. ``data`` must end at a line boundary or before whitespace."""
-    encoding, _, errors = decoding.rpartition(ERRORS)
+    """Transcodes to UTF-8 with ``ENCODING:ERROR_HANDLER_SEPARATOR``.
+
+    ``data`` must end at a line boundary or before whitespace.
+    """
+    encoding, _, errors = decoding.rpartition(ERROR_HANDLER_SEPARATOR)
     if encoding in _PLAIN:
         return data if data.isascii() else data.decode(encoding, errors).encode()
     # Pad the input: at its end, a codec treats any possibly incomplete character as one error, even a newline in it.
     return (data + b"\n" * 8).decode(encoding, errors)[:-8].encode()
 
 
-def is_signed(name: str) -> bool:
+def is_utf8_sig(name: str) -> bool:
     """Whether the encoding is UTF-8 with a byte order mark at the beginning of a file, and only there."""
     return codecs.lookup(name).name == "utf-8-sig"
 
@@ -125,7 +133,7 @@ def _ends_lines_in_0a(name: str) -> bool:
 
 def _trials() -> Iterator[bytes]:
     """Yields byte strings that expose encodings in which lines cannot be decoded independently."""
-    for suffix in _LETTERS:
+    for suffix in _TRIAL_SUFFIXES:
         yield from (bytes((first, *suffix)) for first in range(256))
     yield from _TRIALS
 

@@ -78,8 +78,8 @@ cdef extern from "aggregates/mr_state.h" nogil:
         const mr_states *states
         uint64_t *row
         uint64_t *limbs
-    void mr_states_place(mr_states *states)
-    int mr_states_can_join(const mr_states *states)
+    void mr_states_compute_layout(mr_states *states)
+    int mr_states_can_combine(const mr_states *states)
 
 cdef extern from "aggregates/mr_series.h" nogil:
     ctypedef enum mr_series_kind:

@@ -33,7 +33,7 @@ cdef extern from "analytic/mr_partition_table.h" nogil:
     size_t mr_partition_scratch_size(const mr_column *columns, const uint32_t *by, uint32_t count, size_t rows)
     void mr_partition_encode(const mr_column *columns, const uint32_t *by, uint32_t count, size_t rows,
                              uint8_t *scratch, mr_partition_keys *keys)
-    void mr_partition_spread(const mr_partition_keys *keys, uint32_t tasks, uint8_t *assigned)
+    void mr_partition_assign_tasks(const mr_partition_keys *keys, uint32_t tasks, uint8_t *assigned)
     void mr_partition_insert(mr_partition_table *table, const mr_partition_keys *keys, uint64_t *numbers)
     void mr_partition_find(const mr_partition_table *table, const mr_partition_keys *keys, uint64_t *numbers)
     void mr_partition_rehash(mr_partition_table *table, mr_partition_slot *slots, unsigned slot_bits)

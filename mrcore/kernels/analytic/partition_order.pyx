@@ -7,7 +7,7 @@ from libc.string cimport memset
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base._c cimport uint8_t, uint32_t, uint64_t
-from mrcore.kernels.base.memory cimport numbers_of
+from mrcore.kernels.base.memory cimport pack_uint32_array
 from mrcore.kernels.analytic cimport _c
 from mrcore.kernels.analytic.arrays cimport Array, Block, Workspace
 from mrcore.kernels.values.columns cimport Columns
@@ -24,7 +24,7 @@ cdef class PartitionKeys:
     def __init__(self, Workspace workspace not None, types, by):
         self.workspace = workspace
         self.types = tuple(types)
-        self.by = numbers_of(by)
+        self.by = pack_uint32_array(by)
         self.key_types = tuple([self.types[column] for column in by])
 
     def spread(self, Columns batch not None, uint32_t tasks):
@@ -33,7 +33,7 @@ cdef class PartitionKeys:
             raise ValueError(f"the number of tasks must be from 1 to {TASKS_MAX}, got {tasks}")
         self.encode(batch)
         assigned = PyBytes_FromStringAndSize(NULL, batch.rows)
-        _c.mr_partition_spread(&self.keys, tasks, <uint8_t *>PyBytes_AS_STRING(assigned))
+        _c.mr_partition_assign_tasks(&self.keys, tasks, <uint8_t *>PyBytes_AS_STRING(assigned))
         return assigned
 
     cdef int encode(self, Columns batch) except -1:

@@ -15,10 +15,10 @@ cdef class Scratch:
     cdef int put(self, const uint8_t *data, size_t size) except -1
 
 
-cdef bytearray numbers_of(numbers)
+cdef bytearray pack_uint32_array(numbers)
 
 
-cdef inline uint8_t *room_for(Scratch scratch, size_t size) except NULL:
+cdef inline uint8_t *reserve_scratch(Scratch scratch, size_t size) except NULL:
     """Reserves ``size`` more bytes in ``scratch``, usually without a call, and returns their address."""
     if scratch.room - scratch.used <= size:
         scratch.reserve(size)

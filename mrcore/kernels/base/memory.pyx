@@ -3,7 +3,8 @@
 The first access to a page costs far more than later ones: the page fault and the zeroing take several microseconds
 under a hypervisor. So a :class:`Pages` never shrinks by itself; its owner clears and reuses it.
 
-The memory that expressions need for a batch grows with its text. Their caller limits it with :data:`ROOM`.
+The memory that expressions need for a batch grows with its text. Their caller limits it with
+:data:`BATCH_MEMORY_LIMIT`.
 """
 from cpython.mem cimport PyMem_Free, PyMem_Realloc
 from libc.string cimport memcpy
@@ -16,8 +17,8 @@ from contextvars import ContextVar
 
 from mrcore.errors import BudgetError
 
-BATCH_ROOM = 4 << 20  # the byte limit for a batch of several rows, and the lowest limit for a single row
-ROOM = ContextVar("room", default=sys.maxsize)  # the byte limit for a batch's text, matches or words
+BATCH_MEMORY_DEFAULT = 4 << 20  # the byte limit for a batch of several rows, and the lowest limit for a single row
+BATCH_MEMORY_LIMIT = ContextVar("room", default=sys.maxsize)  # the byte limit for a batch's text, matches or words
 # The memory budget of the task or stream worker in this thread.
 TASK_MEMORY = ContextVar("task_memory", default=sys.maxsize)
 
@@ -29,16 +30,17 @@ cdef size_t mapped = 0  # bytes of all Pages
 cdef size_t others_max = 0  # the byte limit for all other data; 0: this module sets no limit
 
 
-class NoRoom(BudgetError):
-    """A batch needs more memory than :data:`ROOM` allows. A batch of fewer rows may fit."""
+class BatchTooLargeError(BudgetError):
+    """A batch needs more memory than :data:`BATCH_MEMORY_LIMIT` allows. A batch of fewer rows may fit."""
 
 
-def check_room(size):
-    """Returns the current batch's memory limit in bytes, or raises :class:`NoRoom` if ``size`` exceeds it."""
-    limit = ROOM.get()
+def check_batch_memory(size):
+    """Returns the current batch's memory limit in bytes, or raises :class:`BatchTooLargeError` if ``size`` exceeds it.
+    """
+    limit = BATCH_MEMORY_LIMIT.get()
     if size > limit:
         # The caller that reports the error embeds this text in its own message.
-        raise NoRoom(f"{size:,} bytes or more")
+        raise BatchTooLargeError(f"{size:,} bytes or more")
     return limit
 
 
@@ -148,7 +150,7 @@ cdef class Scratch:
         return 0
 
 
-cdef bytearray numbers_of(numbers):
+cdef bytearray pack_uint32_array(numbers):
     """Returns a bytearray that holds the numbers as a C array of ``uint32_t``."""
     cdef bytearray storage = bytearray((len(numbers) + 1) * sizeof(uint32_t))
     cdef uint32_t *items = <uint32_t *><uint8_t *>storage

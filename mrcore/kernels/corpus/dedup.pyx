@@ -181,7 +181,7 @@ cdef class Keys:
             repeat_mask = 0
             # Hash the whole group first, so that its cache slots are prefetched.
             while count < 64:
-                unit = mr_document_unit(&cursor, end, self.unit == 2)
+                unit = mr_document_next_unit(&cursor, end, self.unit == 2)
                 if not unit.size:
                     break
                 if self.unicode_form >= 0:

@@ -19,7 +19,7 @@ cdef extern from "corpus/mr_document.h" nogil:
         int parse(mr_document *document, const uint8_t *line)
         int is_utf8(const uint8_t *text, size_t size)
         size_t escape(const uint8_t *text, size_t size, uint8_t *out)
-    mr_string mr_document_unit(const uint8_t **at, const uint8_t *end, int paragraphs)
+    mr_string mr_document_next_unit(const uint8_t **at, const uint8_t *end, int paragraphs)
 
 cdef extern from "corpus/mr_shingles.h" nogil:
     enum:

@@ -70,8 +70,8 @@ class Documents:
 
 def send(to: BucketWriter, partition: int, key: int | bytes, record: bytes) -> None: ...
 
-class Removals:
+class RemovalCounter:
     def __init__(self, totals: dict[Any, list[int]]) -> None: ...
 
-class Scattered:
+class ChunkedRecordWriter:
     def write(self, data: Buffer) -> None: ...

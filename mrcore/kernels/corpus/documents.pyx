@@ -543,7 +543,7 @@ cdef class Documents:
             counters[0] += 1
             counters[1] += text.size
             counters[2] += length
-            counters[4] += not mr_document_unit(&text.at, text.at + text.size, 0).size
+            counters[4] += not mr_document_next_unit(&text.at, text.at + text.size, 0).size
             while length >= 2 * bins:
                 length = length >> 1
                 first_bin = first_bin + bins
@@ -621,7 +621,7 @@ cdef class Documents:
                 verdicts.advance()
             # Visit the units until no deletion is left. Bit 0 of the mask stands for the current unit.
             while (verdicts.first == position or repeats.first == position or cut_mask) and self.reasons[index] is None:
-                unit = mr_document_unit(&cursor, end, paragraphs)
+                unit = mr_document_next_unit(&cursor, end, paragraphs)
                 if not unit.size:
                     raise CorruptionError(
                         "a document has fewer lines than in the previous pass: run the job again"
@@ -643,7 +643,7 @@ cdef class Documents:
                 cut_mask = cut_mask >> 1
             if removed:
                 reason = b"%b%d%b" % (head, removed, cause)
-                if removed == unit_index and not mr_document_unit(&cursor, end, 0).size:
+                if removed == unit_index and not mr_document_next_unit(&cursor, end, 0).size:
                     self.reasons[index] = reason
                 else:
                     self.edits.setdefault(index, []).append(reason)
@@ -705,7 +705,7 @@ cdef class Documents:
         cdef mr_string id
         cdef bytes entry
         cdef bytes reason
-        cdef Removals removals = Removals(totals)
+        cdef RemovalCounter removals = RemovalCounter(totals)
         self.out.used = 0
         self.out.reserve(0)
         for index in range(self.count):
@@ -837,7 +837,7 @@ cdef class Documents:
         """
         cdef size_t index
         cdef Reference line
-        cdef Scattered record = Scattered()
+        cdef ChunkedRecordWriter record = ChunkedRecordWriter()
         record.to = to
         for index in range(self.count):
             if self.reasons[index] is not None:
@@ -881,7 +881,7 @@ cdef int send_pieces(BucketWriter to, uint32_t partition, mr_string key, const u
     return to.add_to(partition, key.at, key.size, data, size)
 
 
-cdef class Scattered:
+cdef class ChunkedRecordWriter:
     """Writes one document to the shuffle in chunks. They stay in order because they share a key in a stable sort."""
 
     cdef BucketWriter to
@@ -904,7 +904,7 @@ cdef bytes format_reason(Records verdict, Places places, bytes head, Scratch out
     return out.bytes[:out.used]
 
 
-cdef class Removals:
+cdef class RemovalCounter:
     """Counts removals in the report's totals, with one dict lookup per run of the same group and rule."""
 
     cdef dict totals

@@ -14,7 +14,7 @@ from bisect import bisect_right
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base._c cimport mr_string
-from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.base.memory cimport Scratch, reserve_scratch
 from mrcore.kernels.corpus.documents cimport Records, put, scaled, send_pieces
 from mrcore.kernels.shuffle.buckets cimport BucketWriter
 from mrcore.kernels.values._c cimport mr_int64_format
@@ -71,7 +71,7 @@ def send_documents(BucketWriter to not None, uint32_t first, uint32_t partitions
 
 cdef int put_integer(Scratch out, int64_t number, char separator) except -1:
     """Appends a number in decimal, followed by ``separator``."""
-    out.used += mr_int64_format(number, room_for(out, NUMBER_BYTES))
+    out.used += mr_int64_format(number, reserve_scratch(out, NUMBER_BYTES))
     out.bytes[out.used] = separator
     out.used += 1
     return 0

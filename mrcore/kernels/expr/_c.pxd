@@ -79,7 +79,7 @@ cdef extern from "expr/mr_compute.h" nogil:
         uint32_t c
         uint32_t cache
         const mr_function *function
-    ctypedef struct mr_room:
+    ctypedef struct mr_column_buffers:
         uint64_t *numbers
         mr_string *strings
         uint8_t *null
@@ -87,12 +87,12 @@ cdef extern from "expr/mr_compute.h" nogil:
     enum: MR_CACHE_ENTRIES
     ctypedef struct mr_step_cache:
         uint32_t source
-        mr_room room
+        mr_column_buffers room
         mr_arena text
         mr_dictionary made
     ctypedef struct mr_computer:
         mr_column *column
-        const mr_room *room
+        const mr_column_buffers *room
         mr_step_cache *cache
         const void *vector
         size_t rows

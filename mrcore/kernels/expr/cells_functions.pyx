@@ -42,7 +42,7 @@ cdef extern from "expr/mr_nulls.h" nogil:
     bint mr_is_null(const mr_column *column, size_t row)
     void mr_nulls_join(mr_column *out, const mr_column *a, const mr_column *b, size_t rows)
     void mr_nulls_add(mr_column *out, size_t row, size_t rows)
-    void mr_nulls_clear(mr_column *out, size_t rows)
+    void mr_nulls_zero_values(mr_column *out, size_t rows)
 
 
 KERNELS = (  # in the order of mr_cell_operation
@@ -163,7 +163,7 @@ cdef class CellFunction(Function):
             last_python_row = row
             row += 1
         text.used = text.room + 1 if status == MR_NEED_ROOM else free_space.at - text.at
-        mr_nulls_clear(out, rows)
+        mr_nulls_zero_values(out, rows)
         return status
 
     cdef object compute_in_python(self, const mr_column *a, const mr_column *b, const mr_column *c, size_t row):

@@ -9,13 +9,13 @@ from libc.string cimport memcpy, memset
 
 from mrcore.kernels.base._c cimport int64_t, mr_column, mr_string, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.cpu cimport dispatch
-from mrcore.kernels.base.memory cimport Pages, numbers_of
+from mrcore.kernels.base.memory cimport Pages, pack_uint32_array
 from mrcore.kernels.expr cimport _c
 from mrcore.kernels.expr.function cimport Function
 from mrcore.kernels.values.columns cimport Columns
 from mrcore.kernels.values.value cimport number_of_type
 
-from mrcore.kernels.base.memory import check_room
+from mrcore.kernels.base.memory import check_batch_memory
 from mrcore.kernels.values.value import DECIMALS, TYPES
 
 cdef enum:
@@ -144,12 +144,12 @@ cdef class Computer:
         cdef int kind
         cdef _c.mr_step *step
         cdef mr_column *column
-        cdef _c.mr_room *buffers
+        cdef _c.mr_column_buffers *buffers
         self.columns = len(types)
         self.read = read
         self.count = len(steps)
-        self.wanted = numbers_of(results)
-        self.texts = []
+        self.result_indexes = pack_uint32_array(results)
+        self.keep_alive = []
         self.watched = tuple([number for number in watched if 0 <= number < self.count])
         self.failures = []
         self.results = Columns([types[index] for index in results])
@@ -164,7 +164,7 @@ cdef class Computer:
             if isinstance(operation, Function):
                 step[index].operation = _c.MR_CALL
                 step[index].function = &(<Function>operation).function
-                self.texts.append(operation)
+                self.keep_alive.append(operation)
             else:
                 step[index].operation = OPERATIONS[operation]
             step[index].out = out
@@ -175,15 +175,15 @@ cdef class Computer:
         # codes of each column, and finally the null flags.
         set_columns = dict(sets)
         row_columns = [number for number in range(len(types)) if number not in set_columns]
-        size = self.columns * (sizeof(mr_column) + sizeof(_c.mr_room))
+        size = self.columns * (sizeof(mr_column) + sizeof(_c.mr_column_buffers))
         size += len(row_columns) * _c.MR_BATCH * (1 + sizeof(uint32_t) + sizeof(mr_string))
         self.memory = Pages()
-        self.made = Pages()
+        self.text_pages = Pages()
         self.memory.reserve(size + 64)
         address = <size_t>self.memory.address
         column = <mr_column *>address
-        buffers = <_c.mr_room *>(address + self.columns * sizeof(mr_column))
-        address = (address + self.columns * (sizeof(mr_column) + sizeof(_c.mr_room)) + 63) // 64 * 64
+        buffers = <_c.mr_column_buffers *>(address + self.columns * sizeof(mr_column))
+        address = (address + self.columns * (sizeof(mr_column) + sizeof(_c.mr_column_buffers)) + 63) // 64 * 64
         for index in range(self.columns):
             kind = number_of_type(types[index])
             column[index].type = <_c.mr_type>kind
@@ -235,7 +235,7 @@ cdef class Computer:
                 cached_steps.append((index, sources.pop(), is_text, Pages(size)))
                 total += size
         caches = bytearray((len(cached_steps) + 1) * sizeof(_c.mr_step_cache))
-        self.texts += [caches, cached_steps]
+        self.keep_alive += [caches, cached_steps]
         cache = <_c.mr_step_cache *><uint8_t *>caches
         self.computer.cache = cache
         # Lay out each cache: null flags, values, and for text results the string data.
@@ -289,7 +289,7 @@ cdef class Computer:
         count = len(members)
         cdef size_t text_bytes = count * sizeof(mr_string) + _c.mr_set_slots(count) * sizeof(uint32_t)
         buffer = bytearray(sizeof(uint64_t) + (text_bytes if is_text else count * sizeof(uint64_t)))
-        self.texts += [buffer, members] if is_text else [buffer]
+        self.keep_alive += [buffer, members] if is_text else [buffer]
         column.numbers = <uint64_t *><uint8_t *>buffer
         column.numbers[0] = count
         column.strings = <mr_string *>(column.numbers + 1)
@@ -317,7 +317,7 @@ cdef class Computer:
             memset(column.null, 1, _c.MR_BATCH)
         if _c.mr_type_is_text(column.type):
             text = b"" if value is None else value.encode("latin-1" if column.type == _c.MR_TYPE_BINARY else "utf-8")
-            self.texts.append(text)
+            self.keep_alive.append(text)
             string.at = <const uint8_t *><const char *>text
             string.size = len(text)
             for row in range(_c.MR_BATCH):
@@ -335,12 +335,13 @@ cdef class Computer:
 
     cdef int grow(self) except -1:
         """Enlarges the arena for computed text after a batch has overflowed it."""
-        self.made.reserve(min(max(2 * self.computer.text.used, TEXT_BYTES), check_room(self.computer.text.used)))
-        self.computer.text.at = <uint8_t *>self.made.address
-        self.computer.text.room = self.made.size
+        self.text_pages.reserve(min(max(2 * self.computer.text.used, TEXT_BYTES),
+                                    check_batch_memory(self.computer.text.used)))
+        self.computer.text.at = <uint8_t *>self.text_pages.address
+        self.computer.text.room = self.text_pages.size
         return 0
 
-    cdef int watch(self, size_t step, const mr_column *argument, const mr_column *result) except -1:
+    cdef int record_new_nulls(self, size_t step, const mr_column *argument, const mr_column *result) except -1:
         """Adds an entry to ``failures`` if a step turned any non-null argument into a null result."""
         cdef size_t row
         cdef size_t first = 0
@@ -366,7 +367,7 @@ cdef class Computer:
         Raises:
             OverflowError: a step failed, for example on integer overflow. The first argument is the step's index. A
                 second argument, if any, is the text that is not a number, or the message of a ``Function``.
-            NoRoom: the computed text is too large; see :mod:`mrcore.kernels.base.memory`.
+            BatchTooLargeError: the computed text is too large; see :mod:`mrcore.kernels.base.memory`.
         """
         cdef size_t index
         if columns.count != self.read:
@@ -382,13 +383,13 @@ cdef class Computer:
             self.results.column[index].nulls = <uint32_t>min(self.results.column[index].nulls, self.computer.rows)
         # With `self` as the owner, a reference cycle would keep the input's buffers until a garbage collection.
         self.results.rows = self.computer.rows
-        self.results.owner = (self.memory, self.made, self.texts, columns)
+        self.results.owner = (self.memory, self.text_pages, self.keep_alive, columns)
         self.results.decode = columns.decode
         return self.results
 
     cdef const mr_column *result(self, size_t index) noexcept:
         """Returns the output column with the given index."""
-        return &self.computer.column[(<const uint32_t *><const uint8_t *>self.wanted)[index]]
+        return &self.computer.column[(<const uint32_t *><const uint8_t *>self.result_indexes)[index]]
 
     cdef int compute(self, const mr_column *inputs, size_t rows) except -1:
         """Runs all steps on the input columns, whose types the caller has checked. Raises like :meth:`run`."""
@@ -418,7 +419,7 @@ cdef class Computer:
                     failed += start
                     break
                 if index < <size_t>len(self.watched):
-                    self.watch(stop - 1, &column[steps[stop - 1].a], &column[steps[stop - 1].out])
+                    self.record_new_nulls(stop - 1, &column[steps[stop - 1].a], &column[steps[stop - 1].out])
                 start = stop
         if status == _c.MR_CORRUPT and steps[failed].operation == _c.MR_CALL:
             error = (<Function>steps[failed].function.state).error

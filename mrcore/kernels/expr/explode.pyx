@@ -1,6 +1,6 @@
 """Expands list columns into one row per element (``csrc/expr/mr_explode.h``)."""
 from mrcore.kernels.base._c cimport MR_TYPE_BINARY, MR_TYPE_JSON, mr_column, mr_status, uint8_t, uint32_t
-from mrcore.kernels.base.memory cimport Pages, numbers_of
+from mrcore.kernels.base.memory cimport Pages, pack_uint32_array
 from mrcore.kernels.expr.list_functions cimport error_of, mr_list_fault
 from mrcore.kernels.values.cells cimport CellCodec, mr_layout
 from mrcore.kernels.values.columns cimport Columns
@@ -52,7 +52,7 @@ cdef class Exploder:
             )
         self.output = Columns([kinds.get(index, kind) for index, kind in enumerate(types)])
         self.spare = Pages()
-        self.places = numbers_of(list(kinds))
+        self.places = pack_uint32_array(list(kinds))
         self.left = bytearray(len(kinds) * sizeof(mr_exploded))
         self.state.columns = self.output.count
         self.state.lists = len(kinds)

@@ -3,7 +3,7 @@ from libc.math cimport isfinite
 from libc.string cimport memcpy, strlen
 
 from mrcore.kernels.base._c cimport int64_t, mr_column, mr_string, mr_type, uint8_t
-from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.base.memory cimport Scratch, reserve_scratch
 from mrcore.kernels.expr cimport _c
 from mrcore.kernels.values.columns cimport Columns
 
@@ -36,7 +36,7 @@ cdef inline int put_value(Scratch out, const mr_column *column, size_t row, bint
     cdef mr_string text = column.strings[row] if _c.mr_type_is_text(column.type) else mr_string(NULL, 0)
     cdef bint is_short = text.size < SHORT_STRING_BYTES
     cdef size_t size = 6 * text.size if is_short else mr_lines_json_size(_c.MR_TYPE_STRING, text)
-    cdef uint8_t *cursor = room_for(out, size + SLACK_BYTES)
+    cdef uint8_t *cursor = reserve_scratch(out, size + SLACK_BYTES)
     cdef double real
     if not is_first:
         cursor = put_word(cursor, ", ")
@@ -65,7 +65,7 @@ cdef inline int put_value(Scratch out, const mr_column *column, size_t row, bint
 
 
 cdef inline int put_byte(Scratch out, uint8_t byte) except -1:
-    room_for(out, 1)[0] = byte
+    reserve_scratch(out, 1)[0] = byte
     out.used += 1
     return 0
 

@@ -54,18 +54,18 @@ cdef class Matcher:
     cdef size_t lookups, misses  # cache statistics since the miss rate was last checked
     cdef size_t misses_max  # the number of misses at which the miss rate is checked
     cdef bint backtracks
-    cdef Scratch table, known, known_spans  # the cache: hash slots, entries, and the spans of their matches
+    cdef Scratch table, cache_entries, cache_spans  # the cache: hash slots, entries, and the spans of their matches
     cdef Scratch pending  # shapes that the regex library has yet to search
-    cdef Scratch visits, places  # queued pieces, and the text offset of each byte of their shapes
+    cdef Scratch queued_pieces, places  # queued pieces, and the text offset of each byte of their shapes
     cdef Scratch shape  # the shape being built
-    cdef Scratch found  # the result: a Span for each group of each match
+    cdef Scratch match_spans  # the result: a Span for each group of each match
     cdef uint32_t counts[MR_BATCH]  # the number of matches in each row
     cdef int match(self, const mr_column *column, size_t rows) except -1
     cdef int match_literal(self, mr_string text, size_t row, size_t offset) except -1
-    cdef int judge_cache(self) except -1
+    cdef int check_miss_rate(self) except -1
     cdef int load_program(self) except -1
     cdef int backtrack(self, mr_string text, size_t row) except -1
-    cdef int visit(self, mr_string text, size_t row) except -1
+    cdef int queue_pieces(self, mr_string text, size_t row) except -1
     cdef size_t entry_of(self, const uint8_t *shape, size_t size) except 0
     cdef int make_table(self, size_t slots) except -1
     cdef int finish(self) except -1

@@ -16,10 +16,10 @@ from libc.string cimport memcpy, memset
 
 from mrcore.kernels.base._c cimport int64_t, mr_status, uint16_t, uint64_t
 from mrcore.kernels.base.cpu cimport dispatch
-from mrcore.kernels.base.memory cimport room_for
+from mrcore.kernels.base.memory cimport reserve_scratch
 from mrcore.kernels.expr cimport _c
 
-from mrcore.kernels.base.memory import BATCH_ROOM, check_room
+from mrcore.kernels.base.memory import BATCH_MEMORY_DEFAULT, check_batch_memory
 
 
 cdef extern from "expr/mr_shapes.h" nogil:
@@ -33,7 +33,7 @@ cdef extern from "expr/mr_shapes.h" nogil:
         size_t at
         size_t found
     void mr_shapes_prepare(mr_shapes *)
-    size_t mr_shapes_room(size_t size)
+    size_t mr_shapes_capacity(size_t size)
     mr_status mr_shapes_next(const mr_shapes *, mr_string, mr_shape_cursor *, uint8_t *, uint32_t *, size_t *)
     size_t mr_shapes_find(const mr_shapes *, mr_string, size_t)
 
@@ -53,7 +53,7 @@ cdef size_t SLOTS_MIN = 64
 cdef size_t QUEUE_BYTES_MAX = 1 << 20  # queued pieces are processed once they and their offsets exceed this
 cdef size_t CACHE_BYTES = 2 << 20  # cache limit per matcher
 cdef size_t ALL_CACHES_BYTES = 8 << 20  # limit on all caches in the process
-cdef size_t UNCHECKED_BYTES_MAX = BATCH_ROOM
+cdef size_t UNCHECKED_BYTES_MAX = BATCH_MEMORY_DEFAULT
 # break-even point: one cache miss costs about as much as this many hits save over backtracking.
 cdef size_t LOOKUPS_PER_MISS = 32
 cdef size_t all_cached = 0  # the current size of all caches in the process, in bytes
@@ -61,7 +61,7 @@ cdef size_t all_cached = 0  # the current size of all caches in the process, in 
 cdef struct Entry:  # a cache entry, followed by the bytes of its shape
     uint32_t hash, size
     uint32_t matches  # the number of matches; ABSENT until the shape has been searched
-    uint32_t spans  # the index of its first span in `known_spans`
+    uint32_t spans  # the index of its first span in `cache_spans`
 
 cdef struct QueuedPiece:  # a substring that has or may have matches
     uint32_t row, entry, places
@@ -85,14 +85,14 @@ cdef int32_t classify(void *state, uint32_t point) noexcept:
 
 
 cdef inline int check_buffer_size(size_t size) except -1:
-    """Raises ``NoRoom`` if a buffer of ``size`` bytes is too large for one batch."""
+    """Raises ``BatchTooLargeError`` if a buffer of ``size`` bytes is too large for one batch."""
     if size > UNCHECKED_BYTES_MAX:
-        check_room(size)
+        check_batch_memory(size)
     return 0
 
 
 cdef inline Entry *entry_at(Matcher self, size_t offset) noexcept:
-    return <Entry *>(self.known.bytes + offset)
+    return <Entry *>(self.cache_entries.bytes + offset)
 
 
 cdef inline const uint8_t *shape_of(const Entry *entry) noexcept:
@@ -142,7 +142,7 @@ cdef class Matcher:
         self.points = Pages(MR_SHAPE_POINTS * sizeof(uint32_t))
         self.symbol_sets = Pages(MR_SHAPE_POINTS * sizeof(uint64_t))  # only a few pages are touched
         self.misses_max = search.misses_max
-        self.pending, self.visits, self.shape, self.places, self.found = [Scratch() for _ in range(5)]
+        self.pending, self.queued_pieces, self.shape, self.places, self.match_spans = [Scratch() for _ in range(5)]
         self.shapes.points = <uint32_t *>self.points.address
         self.shapes.classify = classify
         self.shapes.state = <void *>self
@@ -171,7 +171,7 @@ cdef class Matcher:
         column.nulls = 0
         column.strings = &string
         self.match(&column, 1)
-        span = <const Span *>self.found.bytes
+        span = <const Span *>self.match_spans.bytes
         for _ in range(self.counts[0]):
             matches.append([
                 None if span[group].start == ABSENT else slice(span[group].start, span[group].end)
@@ -181,17 +181,20 @@ cdef class Matcher:
         return matches
 
     cdef int match(self, const mr_column *column, size_t rows) except -1:
-        """Searches each row of a column, and stores the results in ``counts`` and ``found``. Nulls never match."""
+        """Searches each row of a column, and stores the results in ``counts`` and ``match_spans``.
+
+        Nulls never match.
+        """
         cdef size_t[MR_BATCH] offsets  # for a literal pattern, the offset of each row's first match
         cdef size_t row
         if self.pending.used:  # the previous batch failed and left incomplete cache entries
             self.make_table(0)
-        self.found.used = 0
-        self.visits.used = 0
+        self.match_spans.used = 0
+        self.queued_pieces.used = 0
         self.places.used = 0
-        self.found.reserve(0)
+        self.match_spans.reserve(0)
         memset(self.counts, 0, rows * sizeof(uint32_t))
-        self.judge_cache()
+        self.check_miss_rate()
         if self.is_literal:
             mr_find_in_all(self.shapes.vector, column.strings, rows, self.shapes.required, offsets)
         for row in range(rows if self.limit else 0):
@@ -203,10 +206,10 @@ cdef class Matcher:
                 if offsets[row] != NONE:
                     self.match_literal(column.strings[row], row, offsets[row])
             elif not self.backtracks or not self.backtrack(column.strings[row], row):
-                self.visit(column.strings[row], row)
+                self.queue_pieces(column.strings[row], row)
         return self.finish()
 
-    cdef int judge_cache(self) except -1:
+    cdef int check_miss_rate(self) except -1:
         """Switches to the backtracker if the cache misses too often. No pieces may be queued when this is called."""
         if self.backtracks or self.is_literal or self.misses < self.misses_max:
             return 0
@@ -241,7 +244,7 @@ cdef class Matcher:
         If the search exceeds its budget, appends nothing, switches back to the cache, and returns False.
         """
         cdef int64_t budget = mr_backtrack_budget(text.size)
-        cdef size_t used_before = self.found.used
+        cdef size_t used_before = self.match_spans.used
         cdef size_t size = self.groups * sizeof(Span)
         cdef size_t offset = 0
         cdef size_t last_end = NONE
@@ -249,14 +252,15 @@ cdef class Matcher:
         cdef mr_status status = _c.MR_OK
         while self.counts[row] < self.limit and offset <= text.size:
             status = mr_backtrack_search(
-                &self.backtracker, text, offset, &budget, &match.start, <uint32_t *>room_for(self.found, size)
+                &self.backtracker, text, offset, &budget, &match.start,
+                <uint32_t *>reserve_scratch(self.match_spans, size)
             )
             if status:
                 break
             if match.end != last_end:  # as in Polars, skip an empty match directly after another match
                 self.counts[row] += 1
-                self.found.used += size
-                check_buffer_size(self.found.used)
+                self.match_spans.used += size
+                check_buffer_size(self.match_spans.used)
             offset = match.end
             last_end = match.end
             # After an empty match, advance by one UTF-8 character.
@@ -269,34 +273,36 @@ cdef class Matcher:
         if status != _c.MR_OVERFLOW:
             return True
         self.counts[row] = 0
-        self.found.used = used_before
+        self.match_spans.used = used_before
         self.backtracks = False
         return False
 
     cdef int match_literal(self, mr_string text, size_t row, size_t offset) except -1:
         """Appends a row's matches of a literal pattern, given the offset of the first match."""
         while offset != NONE:
-            (<Span *>room_for(self.found, sizeof(Span)))[0] = Span(offset, offset + self.shapes.required.size)
-            self.found.used += self.groups * sizeof(Span)
-            check_buffer_size(self.found.used)
+            (<Span *>reserve_scratch(self.match_spans, sizeof(Span)))[0] = Span(offset,
+                                                                                offset + self.shapes.required.size)
+            self.match_spans.used += self.groups * sizeof(Span)
+            check_buffer_size(self.match_spans.used)
             self.counts[row] += 1
             if self.counts[row] == self.limit:
                 break
             offset = mr_shapes_find(&self.shapes, text, offset + self.shapes.required.size)
         return 0
 
-    cdef int visit(self, mr_string text, size_t row) except -1:
+    cdef int queue_pieces(self, mr_string text, size_t row) except -1:
         """Looks up a row's candidate substrings in the cache, and queues those that have or may have matches."""
         cdef mr_shape_cursor cursor = mr_shape_cursor(0, 0)
-        cdef size_t capacity = mr_shapes_room(text.size)
+        cdef size_t capacity = mr_shapes_capacity(text.size)
         cdef size_t size = 0
         cdef size_t offset, matches
         cdef size_t confirmed_matches = 0
-        cdef uint8_t *shape = room_for(self.shape, capacity)
+        cdef uint8_t *shape = reserve_scratch(self.shape, capacity)
         cdef mr_status status
         while confirmed_matches < self.limit and cursor.at <= text.size:
             status = mr_shapes_next(
-                &self.shapes, text, &cursor, shape, <uint32_t *>room_for(self.places, capacity * sizeof(uint32_t)),
+                &self.shapes, text, &cursor, shape,
+                <uint32_t *>reserve_scratch(self.places, capacity * sizeof(uint32_t)),
                 &size
             )
             if status == _c.MR_CORRUPT:
@@ -308,11 +314,11 @@ cdef class Matcher:
             if not matches:
                 continue
             confirmed_matches += 0 if matches == ABSENT else matches
-            (<QueuedPiece *>room_for(self.visits, sizeof(QueuedPiece)))[0] = QueuedPiece(row, offset,
+            (<QueuedPiece *>reserve_scratch(self.queued_pieces, sizeof(QueuedPiece)))[0] = QueuedPiece(row, offset,
                                                                                          self.places.used // 4)
-            self.visits.used += sizeof(QueuedPiece)
+            self.queued_pieces.used += sizeof(QueuedPiece)
             self.places.used += (size + 1) * sizeof(uint32_t)
-            if self.places.used + self.visits.used > QUEUE_BYTES_MAX:
+            if self.places.used + self.queued_pieces.used > QUEUE_BYTES_MAX:
                 check_buffer_size(self.places.used)
                 self.finish()
                 confirmed_matches = self.counts[row]
@@ -330,14 +336,14 @@ cdef class Matcher:
             if entry.hash == hash and entry.size == size and is_same(shape_of(entry), shape, size):
                 return table[slot]
             slot = (slot + 1) & (self.slots - 1)
-        offset = self.known.used
-        (<Query *>room_for(self.pending, sizeof(Query)))[0] = Query(offset, 0, 0, size, ABSENT)
+        offset = self.cache_entries.used
+        (<Query *>reserve_scratch(self.pending, sizeof(Query)))[0] = Query(offset, 0, 0, size, ABSENT)
         self.pending.used += sizeof(Query)
-        entry = <Entry *>room_for(self.known, entry_size(size))
+        entry = <Entry *>reserve_scratch(self.cache_entries, entry_size(size))
         entry[0] = Entry(hash, size, ABSENT, 0)
         memcpy(entry + 1, shape, size)
         table[slot] = offset
-        self.known.used += entry_size(size)
+        self.cache_entries.used += entry_size(size)
         self.entries += 1
         self.misses += 1
         if 2 * self.entries > self.slots:
@@ -350,17 +356,17 @@ cdef class Matcher:
         cdef uint32_t *table
         if not slots:
             self.table = Scratch()
-            self.known = Scratch()
-            self.known_spans = Scratch()
-            self.known.reserve(offset)
-            self.known.used = offset
+            self.cache_entries = Scratch()
+            self.cache_spans = Scratch()
+            self.cache_entries.reserve(offset)
+            self.cache_entries.used = offset
             self.entries = 0
             self.pending.used = 0
             slots = SLOTS_MIN
-        table = <uint32_t *>room_for(self.table, slots * sizeof(uint32_t))
+        table = <uint32_t *>reserve_scratch(self.table, slots * sizeof(uint32_t))
         memset(table, 0, slots * sizeof(uint32_t))
         self.slots = slots
-        while offset < self.known.used:
+        while offset < self.cache_entries.used:
             slot = entry_at(self, offset).hash & (slots - 1)
             while table[slot]:
                 slot = (slot + 1) & (slots - 1)
@@ -371,7 +377,7 @@ cdef class Matcher:
     cdef int finish(self) except -1:
         """Appends the matches of all queued substrings to the result, then clears the cache if it is too large."""
         global all_cached
-        cdef const QueuedPiece *pieces = <const QueuedPiece *>self.visits.bytes
+        cdef const QueuedPiece *pieces = <const QueuedPiece *>self.queued_pieces.bytes
         cdef const Entry *entry
         cdef const Span *cached_span
         cdef const uint32_t *text_offsets
@@ -379,25 +385,25 @@ cdef class Matcher:
         cdef size_t index, i, count, cache_bytes
         if self.pending.used:
             self.resolve()
-        for index in range(self.visits.used // sizeof(QueuedPiece)):
+        for index in range(self.queued_pieces.used // sizeof(QueuedPiece)):
             entry = entry_at(self, pieces[index].entry)
             count = min(<size_t>entry.matches, self.limit - self.counts[pieces[index].row])
             self.counts[pieces[index].row] += count
             count *= self.groups
-            check_buffer_size(self.found.used + count * sizeof(Span))
-            out = <Span *>room_for(self.found, count * sizeof(Span))
-            self.found.used += count * sizeof(Span)
+            check_buffer_size(self.match_spans.used + count * sizeof(Span))
+            out = <Span *>reserve_scratch(self.match_spans, count * sizeof(Span))
+            self.match_spans.used += count * sizeof(Span)
             text_offsets = <const uint32_t *>self.places.bytes + pieces[index].places
             # Translate offsets in the shape to offsets in the row's text.
             for i in range(count):
-                cached_span = <const Span *>self.known_spans.bytes + entry.spans + i
+                cached_span = <const Span *>self.cache_spans.bytes + entry.spans + i
                 if cached_span.start == ABSENT:
                     out[i] = cached_span[0]
                 else:
                     out[i] = Span(text_offsets[cached_span.start], text_offsets[cached_span.end])
-        self.visits.used = 0
+        self.queued_pieces.used = 0
         self.places.used = 0
-        cache_bytes = self.known.used + self.known_spans.used + self.slots * sizeof(uint32_t)
+        cache_bytes = self.cache_entries.used + self.cache_spans.used + self.slots * sizeof(uint32_t)
         if cache_bytes > CACHE_BYTES or (
             cache_bytes > self.cached and all_cached - self.cached + cache_bytes > ALL_CACHES_BYTES
         ):
@@ -442,11 +448,11 @@ cdef class Matcher:
         for _index in range(log.used // sizeof(Span) // width):
             entry = entry_at(self, record.start)
             if not record.end:
-                entry.spans = self.known_spans.used // sizeof(Span)
-                self.known_spans.reserve(entry.matches * self.groups * sizeof(Span))
-                self.known_spans.used += entry.matches * self.groups * sizeof(Span)
+                entry.spans = self.cache_spans.used // sizeof(Span)
+                self.cache_spans.reserve(entry.matches * self.groups * sizeof(Span))
+                self.cache_spans.used += entry.matches * self.groups * sizeof(Span)
             first = entry.spans + record.end * self.groups
-            memcpy(<Span *>self.known_spans.bytes + first, record + 1, self.groups * sizeof(Span))
+            memcpy(<Span *>self.cache_spans.bytes + first, record + 1, self.groups * sizeof(Span))
             record += width
         self.pending.used = 0
         return 0
@@ -487,7 +493,7 @@ cdef int log_and_advance(Matcher self, Query *query, Span *record, Scratch log) 
 cdef int search_re(Matcher self, bytes data, Query *queries, size_t count, Scratch log) except -1:
     """Finds the remaining matches of each query with Python's ``re``, and appends them to ``log``."""
     cdef Scratch buffer = Scratch()
-    cdef Span *record = <Span *>room_for(buffer, (1 + self.groups) * sizeof(Span))
+    cdef Span *record = <Span *>reserve_scratch(buffer, (1 + self.groups) * sizeof(Span))
     cdef size_t index, group
     for index in range(count):
         text = data[queries[index].start : queries[index].start + queries[index].stop].decode()
@@ -548,7 +554,7 @@ cdef int search_re2_all(Matcher self, bytes data, const Query *queries, size_t c
                 matches.put(<const uint8_t *>&match, 0 if marks % 2 else sizeof(Query))
     queries = <const Query *>matches.bytes
     count = matches.used // sizeof(Query)
-    records = <Span *>room_for(buffer, count * width * sizeof(Span))
+    records = <Span *>reserve_scratch(buffer, count * width * sizeof(Span))
     if count and self.groups > 1 and not search_re2(self, data, queries, count, records, False):
         return False
     for index in range(count):
@@ -564,7 +570,7 @@ cdef size_t search_re2_in_rounds(Matcher self, bytes data, Query *queries, size_
     """
     cdef size_t index, unfinished, width = 1 + self.groups
     cdef Scratch buffer = Scratch()
-    cdef Span *records = <Span *>room_for(buffer, count * width * sizeof(Span))
+    cdef Span *records = <Span *>reserve_scratch(buffer, count * width * sizeof(Span))
     cdef Span *record
     cdef bint with_context = False
     while count and search_re2(self, data, queries, count, records, with_context):

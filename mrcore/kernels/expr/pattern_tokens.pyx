@@ -10,7 +10,7 @@ from libc.string cimport memchr, memcpy
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, mr_dispatch, mr_status, mr_string, uint8_t, uint32_t
 from mrcore.kernels.base.cpu cimport dispatch
-from mrcore.kernels.base.memory cimport Pages, Scratch, room_for
+from mrcore.kernels.base.memory cimport Pages, Scratch, reserve_scratch
 from mrcore.kernels.expr.matcher cimport Matcher, Span, mr_backtrack_budget, mr_backtrack_search
 
 
@@ -210,7 +210,7 @@ cdef class MatchFinder:
             size = token.end - token.start
             if not size:
                 continue
-            out = room_for(tokens, size + COPY_BYTES)
+            out = reserve_scratch(tokens, size + COPY_BYTES)
             if size <= COPY_BYTES <= readable_end - (line.at + token.start):
                 memcpy(out, line.at + token.start, COPY_BYTES)
             else:

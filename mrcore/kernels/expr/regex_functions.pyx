@@ -96,7 +96,7 @@ cdef class MatchFunction(Function):
 
     cdef void write(self, mr_column *out, const mr_column *a, size_t rows, mr_arena *arena) noexcept:
         """Fills ``out`` from the matches that the matcher has just found in column ``a``."""
-        cdef const Span *spans = <const Span *>self.matcher.found.bytes
+        cdef const Span *spans = <const Span *>self.matcher.match_spans.bytes
         cdef size_t row, count, start
         cdef bint is_null
         out.nulls = 0

@@ -16,7 +16,7 @@ from mrcore.kernels.text.stop_words cimport StopExpander, mr_stop_expand
 from mrcore.kernels.text.unicode cimport MR_FOLD_DOTTED_I, UnicodeExpander, mr_unicode_tokenize
 
 from mrcore.errors import UsageError
-from mrcore.kernels.base.memory import check_room
+from mrcore.kernels.base.memory import check_batch_memory
 from mrcore.kernels.text.tokenize import TOKENIZERS
 
 CUT_CHARACTER = "a word has only a part of a character: remove (?a) and escapes of bytes from the tokenizer"
@@ -112,7 +112,7 @@ cdef class Tokens(Function):
                 return status
             with gil:
                 try:
-                    check_room(self.room[stage])
+                    check_batch_memory(self.room[stage])
                     self.enlarge(stage, max(2 * self.room[stage], text.size + BUFFER_BYTES_MIN))
                 except BaseException as error:
                     self.error = error

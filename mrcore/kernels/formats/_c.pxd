@@ -106,12 +106,13 @@ cdef extern from "formats/mr_json.h" nogil:
         mr_string text
     ctypedef struct mr_json_other:
         uint64_t hash
-    ctypedef struct mr_json_place:
+    ctypedef struct mr_json_scan_state:
         uint64_t depth
         uint8_t in_string
         uint8_t in_array
-    size_t mr_json_to_lines(mr_json_place *place, const uint8_t *text, size_t size, uint8_t *out)
-    size_t mr_json_outline(mr_json_place *place, const uint8_t *text, size_t size, uint64_t depth_max, uint8_t *out)
+    size_t mr_json_to_lines(mr_json_scan_state *place, const uint8_t *text, size_t size, uint8_t *out)
+    size_t mr_json_outline(mr_json_scan_state *place, const uint8_t *text, size_t size, uint64_t depth_max,
+                           uint8_t *out)
     size_t mr_json_shapes(const uint8_t *text, size_t size, uint8_t *out)
     void mr_json_index(mr_json_object *object)
     ctypedef struct mr_json_rounded:
@@ -211,7 +212,7 @@ cdef extern from "formats/mr_parquet_page.h" nogil:
         uint32_t *codes
     bint mr_parquet_leaf_is_valid(const mr_parquet_leaf *leaf)
     size_t mr_parquet_width(const mr_parquet_leaf *leaf)
-    size_t mr_parquet_dictionary_room(const mr_parquet_leaf *leaf, size_t count)
+    size_t mr_parquet_dictionary_buffer_size(const mr_parquet_leaf *leaf, size_t count)
     mr_status mr_parquet_dictionary_load(mr_parquet_dictionary *dictionary, const mr_parquet_leaf *leaf, uint8_t *page,
                                          size_t size, uint32_t count, void *room, int *is_cut)
     mr_status mr_parquet_header_read(mr_parquet_header *header, const uint8_t *at, size_t size)

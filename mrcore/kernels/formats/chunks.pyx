@@ -6,7 +6,7 @@ from libc.string cimport memcpy, memset
 
 from mrcore.kernels.base._c cimport mr_column, uint8_t, uint16_t, uint32_t, uint64_t
 from mrcore.kernels.base.fault cimport guard_call, guard_install
-from mrcore.kernels.base.memory cimport Pages, Scratch, numbers_of
+from mrcore.kernels.base.memory cimport Pages, Scratch, pack_uint32_array
 from mrcore.kernels.formats cimport _c
 from mrcore.kernels.formats._c cimport mr_chunk
 from mrcore.kernels.values.columns cimport Columns
@@ -264,7 +264,7 @@ cdef class BatchDecoder:
         guard_install()
         self.columns = columns
         self.stored = stored
-        self.wanted = numbers_of(wanted)
+        self.wanted = pack_uint32_array(wanted)
         self.text = Pages(1)
 
     def decode(self, const uint8_t[::1] data not None, size_t start, size_t stop, size_t rows):

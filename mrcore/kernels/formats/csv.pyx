@@ -136,7 +136,7 @@ cdef class CsvReader(TextReader):
         self.check(size)
         with nogil:
             self.columns.rows = _c.mr_csv_read(&self.csv, text, size, stop, final)
-        self.say(self.csv.next, FAULTS[<int>self.csv.fault], self.csv.fault_at, self.csv.fault_column,
+        self.set_outcome(self.csv.next, FAULTS[<int>self.csv.fault], self.csv.fault_at, self.csv.fault_column,
                  _c.mr_csv_row_end(&self.csv))
         return self.columns.rows
 

@@ -174,7 +174,7 @@ cdef class JsonReader(TextReader):
             if self.json.marks.room >= self.marks_max:
                 raise self.too_long(size - self.json.next)
             self._grow_marks(min(2 * <size_t>self.json.marks.room, self.marks_max))
-        self.say(self.json.next, FAULTS[<int>self.json.fault], self.json.fault_at, self.json.fault_column,
+        self.set_outcome(self.json.next, FAULTS[<int>self.json.fault], self.json.fault_at, self.json.fault_column,
                  _c.mr_json_row_end(&self.json))
         return self.columns.rows
 
@@ -212,7 +212,7 @@ def shapes_of(const uint8_t[::1] text not None):
 cdef class JsonPass:
     """The state of one pass over JSON text that arrives in chunks. Pass all chunks to the same method."""
 
-    cdef _c.mr_json_place place
+    cdef _c.mr_json_scan_state place
 
     @property
     def is_open(self):

@@ -91,7 +91,7 @@ cdef class LineReader(TextReader):
                 rows = count
         if faulty_column != NO_COLUMN:
             offset = lines[rows].at - &self.data[0]
-            self.say(offset, "too large", offset, faulty_column, min(size, offset + lines[rows].size + 1))
+            self.set_outcome(offset, "too large", offset, faulty_column, min(size, offset + lines[rows].size + 1))
         for column in range(self.columns.count):
             if self.columns.column[column].type not in (_c.MR_TYPE_INT, _c.MR_TYPE_FLOAT):
                 self.fill(column, rows)
@@ -123,14 +123,14 @@ cdef class LineReader(TextReader):
             while lines[rows].at > text + valid_end:
                 rows -= 1
             offset = lines[rows].at - text
-            self.say(offset, "not utf-8", valid_end, NO_COLUMN, min(size, offset + lines[rows].size + 1))
+            self.set_outcome(offset, "not utf-8", valid_end, NO_COLUMN, min(size, offset + lines[rows].size + 1))
         return rows
 
     cdef size_t fill(self, uint32_t index, size_t rows) except? 0:
         """Fills a column from the current lines. Returns the first row whose number overflows, or else ``rows``."""
         cdef mr_column *column = &self.columns.column[index]
         cdef mr_string *lines = self.lines.column.strings
-        cdef Span *spans = NULL if self.matcher is None else <Span *>self.matcher.found.bytes
+        cdef Span *spans = NULL if self.matcher is None else <Span *>self.matcher.match_spans.bytes
         cdef int source = self.sources[index]
         cdef bint is_text = _c.mr_type_is_text(column.type)
         cdef mr_status status
@@ -166,7 +166,7 @@ cdef class LineReader(TextReader):
         """Sets a column's null count, and records the texts that failed to parse or match in ``failures``."""
         cdef mr_column *column = &self.columns.column[index]
         cdef mr_string *lines = self.lines.column.strings
-        cdef Span *spans = NULL if self.matcher is None else <Span *>self.matcher.found.bytes
+        cdef Span *spans = NULL if self.matcher is None else <Span *>self.matcher.match_spans.bytes
         cdef int source = self.sources[index]
         cdef mr_string first = mr_string(NULL, 0)
         cdef size_t row, count = 0

@@ -556,7 +556,7 @@ cdef int load_dictionary(ColumnCursor cursor) except -1:
     body = None
     if header.count > size // _c.mr_parquet_width(&page.leaf):
         raise damaged(cursor, f"a dictionary of {size} bytes cannot have {header.count} entries")
-    cursor.dictionary_room = new_buffer(cursor, _c.mr_parquet_dictionary_room(&page.leaf, header.count))
+    cursor.dictionary_room = new_buffer(cursor, _c.mr_parquet_dictionary_buffer_size(&page.leaf, header.count))
     if _c.mr_parquet_dictionary_load(&page.dictionary, &page.leaf, cursor.dictionary_body.at, size, header.count,
                                      cursor.dictionary_room.at, &page.is_cut) != _c.MR_OK:
         raise damaged(cursor, "invalid dictionary page")

@@ -20,7 +20,7 @@ from mrcore.kernels.groupby.top_filter cimport TopFilter
 from mrcore.kernels.join.lookup cimport KeyFilter
 from mrcore.kernels.values.columns cimport Columns
 
-from mrcore.kernels.base.memory import BATCH_ROOM, ROOM, NoRoom
+from mrcore.kernels.base.memory import BATCH_MEMORY_DEFAULT, BATCH_MEMORY_LIMIT, BatchTooLargeError
 from mrcore.kernels.formats.parquet_pages import BadValueError
 
 cdef enum:
@@ -189,13 +189,13 @@ cdef class Condition:
 
     cdef int test_all(self, const mr_column *columns, size_t rows) except -1:
         """Evaluates the expression on all rows at once. Returns False if its text would need too much memory."""
-        token = ROOM.set(BATCH_ROOM)
+        token = BATCH_MEMORY_LIMIT.set(BATCH_MEMORY_DEFAULT)
         try:
             self.computer.compute(columns, rows)
-        except NoRoom:
+        except BatchTooLargeError:
             return False
         finally:
-            ROOM.reset(token)
+            BATCH_MEMORY_LIMIT.reset(token)
         return True
 
     cdef int test_each(self, const mr_column *columns, size_t rows, uint8_t *passes) except -1:

@@ -26,7 +26,7 @@ cdef extern from "groupby/mr_grouping.h" nogil:
     void mr_grouping_clear(mr_grouping_table *table)
     size_t mr_grouping_bytes(const mr_grouping_table *table)
     mr_status mr_grouping_add(mr_grouping_table *table, const mr_column *columns, size_t rows, size_t *next)
-    mr_status mr_grouping_pass(mr_grouping_table *table, const mr_column *columns, size_t rows, size_t *next,
+    mr_status mr_grouping_bypass(mr_grouping_table *table, const mr_column *columns, size_t rows, size_t *next,
                                mr_radix *radix, uint32_t *want)
     const uint8_t *mr_grouping_key(const mr_grouping_table *table, uint64_t group, size_t *size)
     const uint64_t *mr_grouping_states(const mr_grouping_table *table, uint64_t group)

@@ -24,5 +24,5 @@ cdef class GroupTable:
     cdef readonly bint full
     cdef readonly uint64_t rows  # added since the last clear()
     cdef int open(self, by, const mr_states *states, size_t bytes_max, bint apart) except -1
-    cdef int make_key_room(self) except -1
+    cdef int grow_key_buffer(self) except -1
     cdef bint take(self, SortBuffer buffer, uint64_t *group, uint64_t stop) except -1

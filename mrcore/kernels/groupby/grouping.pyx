@@ -6,7 +6,8 @@ in a defined order, which a :class:`SeriesTable` produces (``csrc/aggregates/mr_
 :mod:`mrcore.kernels.groupby.gather` turns merged groups into result rows.
 """
 from mrcore.kernels.aggregates._c cimport (
-    MR_TOP_MAX, mr_series, mr_series_kind, mr_state, mr_state_kind, mr_states, mr_states_can_join, mr_states_place,
+    MR_TOP_MAX, mr_series, mr_series_kind, mr_state, mr_state_kind, mr_states, mr_states_can_combine,
+    mr_states_compute_layout,
 )
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages
@@ -71,9 +72,9 @@ cdef class States:
             state[count + index] = state[index]
         self.states = mr_states(state, count, 0, 0, False)
         self.packed = mr_states(state + count, count, 0, 0, True)
-        mr_states_place(&self.states)
-        mr_states_place(&self.packed)
-        self.can_join = mr_states_can_join(&self.packed) != 0
+        mr_states_compute_layout(&self.states)
+        mr_states_compute_layout(&self.packed)
+        self.can_join = mr_states_can_combine(&self.packed) != 0
         self.folded = Pages((self.states.words + self.states.limbs) * sizeof(uint64_t))
         self.folder.states = &self.states
         self.folder.row = <uint64_t *>self.folded.address
@@ -155,7 +156,7 @@ cdef class GroupTable:
             if status == _c.MR_OK:
                 break
             if self.table.want_keys:
-                self.make_key_room()
+                self.grow_key_buffer()
             else:
                 if not self.table.used:
                     raise MemoryError(f"a row is too large for a group table of {self.bytes_max:,} bytes")
@@ -164,7 +165,7 @@ cdef class GroupTable:
         self.rows += first - start_row
         return first
 
-    cdef int make_key_room(self) except -1:
+    cdef int grow_key_buffer(self) except -1:
         """Replaces the buffer for encoded keys with one of twice the size that the kernel requested."""
         self.key_room = Pages(2 * self.table.want_keys)
         self.table.keys = <uint8_t *>self.key_room.address
@@ -206,7 +207,7 @@ cdef class GroupTable:
     def choose_ranges(self, SortBuffer buffer not None, uint64_t records):
         """Sets an empty sort buffer's key ranges from a sample of this table, expecting about ``records`` groups."""
         sample_size = min(<uint64_t>SAMPLE_KEYS_MAX, records // SAMPLE_STRIDE + 64)  # about 30 per range
-        buffer.set_ranges(_c.mr_grouping_sample(&self.table, buffer.sampled(), sample_size), records)
+        buffer.set_ranges(_c.mr_grouping_sample(&self.table, buffer.sample_buffer(), sample_size), records)
 
     def move(self, SortBuffer buffer not None):
         """Moves all groups to a sort buffer, and returns True once the table is empty.
@@ -318,11 +319,11 @@ cdef class SeriesTable(GroupTable):
         cdef _c.mr_status status
         while True:
             with nogil:
-                status = _c.mr_grouping_pass(&self.table, columns.column, columns.rows, &first, &buffer.radix,
+                status = _c.mr_grouping_bypass(&self.table, columns.column, columns.rows, &first, &buffer.radix,
                                              &needed_chunks)
             if status == _c.MR_OK or needed_chunks:
                 break
-            self.make_key_room()
+            self.grow_key_buffer()
         if needed_chunks > buffer.radix.chunks:
             raise MemoryError(f"a row needs {<uint64_t>needed_chunks * MR_RADIX_CHUNK} bytes, but the buffer has "
                               f"{buffer.pool_bytes}")

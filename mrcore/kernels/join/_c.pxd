@@ -31,7 +31,7 @@ cdef extern from "join/mr_lookup.h" nogil:
     ctypedef struct mr_lookup_cursor:
         int is_identity
     size_t mr_lookup_layout(mr_lookup_table *table, uint8_t *base)
-    size_t mr_lookup_room(const mr_column *columns, const uint32_t *by, uint32_t count, size_t rows)
+    size_t mr_lookup_encoded_size(const mr_column *columns, const uint32_t *by, uint32_t count, size_t rows)
     void mr_lookup_encode(const mr_column *columns, const uint32_t *by, uint32_t count, size_t rows, uint8_t *out,
                           mr_column *keys)
     void mr_lookup_intern(mr_lookup_texts *texts, const mr_column *column, size_t rows, uint32_t *codes)

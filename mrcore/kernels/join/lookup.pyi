@@ -29,7 +29,7 @@ class KeyFilter:
     most: int | None
     def __init__(self, table: LookupTable) -> None: ...
 
-class Texts:
+class DictionaryBuilder:
     def __init__(self, bytes_max: int) -> None: ...
 
 class Builder:

@@ -14,7 +14,7 @@ from libc.string cimport memcpy, memset
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base._c cimport mr_column, mr_dictionary, mr_string, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.base.memory cimport Pages, Scratch, numbers_of
+from mrcore.kernels.base.memory cimport Pages, Scratch, pack_uint32_array
 from mrcore.kernels.join cimport _c
 from mrcore.kernels.values.columns cimport Columns
 
@@ -62,7 +62,7 @@ cdef class Keys:
         if not by or not 0 <= min(by) <= max(by) < len(types):
             raise IndexError(f"expected one or more key column indexes below {len(types)}, got {by}")
         self.types = tuple([types[index] for index in by])
-        self.by = numbers_of(by)
+        self.by = pack_uint32_array(by)
         self.text = Scratch()
         self.buffers = None if is_plain(self.types) else Columns(("binary" if len(by) > 1 else "int",))
 
@@ -72,7 +72,7 @@ cdef class Keys:
         cdef uint32_t count = len(self.types)
         if self.buffers is None:
             return &columns.column[by[0]]
-        self.text.reserve(_c.mr_lookup_room(columns.column, by, count, columns.rows))
+        self.text.reserve(_c.mr_lookup_encoded_size(columns.column, by, count, columns.rows))
         _c.mr_lookup_encode(columns.column, by, count, columns.rows, self.text.bytes, self.buffers.column)
         return self.buffers.column
 
@@ -157,7 +157,7 @@ cdef class KeyFilter:
         return _c.mr_lookup_test(&self.table.table, keys, rows, passes)
 
 
-cdef class Texts:
+cdef class DictionaryBuilder:
     """Builds the dictionary of a text column, and abandons it if it grows too large."""
 
     cdef _c.mr_lookup_texts texts
@@ -224,7 +224,7 @@ cdef class Builder:
         self.texts = []
         for column in taken:
             if is_text(types[column]):
-                self.texts.append(Texts(bytes_max // TEXTS_SHARE // text_columns))
+                self.texts.append(DictionaryBuilder(bytes_max // TEXTS_SHARE // text_columns))
             else:
                 self.texts.append(None)
         self.table.shape.least = INT64_MAX
@@ -250,7 +250,7 @@ cdef class Builder:
         cdef _c.mr_lookup_shape *shape = &self.table.shape
         cdef const mr_column *column
         cdef Columns columns
-        cdef Texts texts
+        cdef DictionaryBuilder texts
         for columns in self.batches(bool(self.taken)):
             _c.mr_lookup_measure(shape, self.keys.of(columns), columns.rows)
             for index, texts in zip(self.taken, self.texts):
@@ -337,7 +337,7 @@ cdef class Builder:
     cdef int store_dictionaries(self) except -1:
         """Copies the dictionaries of the text columns into the table."""
         cdef uint32_t entry, first = 0
-        cdef Texts texts
+        cdef DictionaryBuilder texts
         for column, texts in enumerate(self.texts):
             if texts is None or not texts.texts.count:
                 continue
@@ -366,7 +366,7 @@ cdef class Builder:
                 codes = NULL
                 if self.table.codings[column].count:
                     codes = self.codes
-                    (<Texts>self.texts[column]).intern(values, columns.rows, codes)
+                    (<DictionaryBuilder>self.texts[column]).intern(values, columns.rows, codes)
                 check(_c.mr_lookup_put(&self.table, column, values, codes, self.numbers, columns.rows, &self.text_end))
         return 0
 
@@ -551,6 +551,6 @@ cdef class Lookup:
 
 
 cdef list numbers_in(bytearray numbers):
-    """Returns the ints in a uint32 array that ``numbers_of`` has packed."""
+    """Returns the ints in a uint32 array that ``pack_uint32_array`` has packed."""
     cdef const uint32_t *items = <const uint32_t *><uint8_t *>numbers
     return [items[index] for index in range(len(numbers) // sizeof(uint32_t) - 1)]

@@ -3,7 +3,7 @@ from cpython.exc cimport PyErr_Clear, PyErr_ExceptionMatches
 from cpython.unicode cimport PyUnicode_DecodeUTF8
 
 from mrcore.kernels.base._c cimport mr_bytes_copy, uint8_t, uint32_t
-from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.base.memory cimport Scratch, reserve_scratch
 
 cdef extern from "Python.h":
     const char *unchecked_utf8 "PyUnicode_AsUTF8AndSize"(object text, Py_ssize_t *size)
@@ -16,7 +16,7 @@ cdef extern from "Python.h":
     object new_str "PyUnicode_New"(Py_ssize_t length, uint32_t largest)
 
 cdef extern from "base/mr_bytes.h" nogil:
-    bint mr_bytes_are_plain(const uint8_t *text, size_t size)
+    bint mr_bytes_are_short_ascii(const uint8_t *text, size_t size)
 
 cdef enum:
     SHORT_CHARACTERS = 64  # the longest str that short_utf8_of() encodes itself
@@ -72,7 +72,7 @@ cdef inline const char *short_utf8_of(object text, Py_ssize_t *size, uint8_t *bu
 
 cdef inline object str_of(const uint8_t *text, size_t size, const char *errors):
     """Decodes UTF-8 with a fast path for ASCII. Single characters are left to Python, which caches them."""
-    if size < 2 or not mr_bytes_are_plain(text, size):
+    if size < 2 or not mr_bytes_are_short_ascii(text, size):
         return PyUnicode_DecodeUTF8(<char *>text, size, <char *>errors)
     decoded = new_str(size, 0x7F)
     mr_bytes_copy(<uint8_t *>characters_of(decoded), text, size)
@@ -81,12 +81,12 @@ cdef inline object str_of(const uint8_t *text, size_t size, const char *errors):
 
 cdef inline int append(Scratch out, const void *source, size_t size) except -1:
     """Appends bytes to ``out``: an inline :meth:`Scratch.put`, which usually needs no function call."""
-    mr_bytes_copy(room_for(out, size), <const uint8_t *>source, size)
+    mr_bytes_copy(reserve_scratch(out, size), <const uint8_t *>source, size)
     out.used += size
     return 0
 
 
 cdef inline int append_byte(Scratch out, uint8_t byte) except -1:
-    room_for(out, 1)[0] = byte
+    reserve_scratch(out, 1)[0] = byte
     out.used += 1
     return 0

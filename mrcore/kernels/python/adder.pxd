@@ -37,6 +37,6 @@ cdef class FloatAdder(Sink):
     cdef int take_other(self, object element) except -1
     cdef int take_float(self, const uint8_t *key, size_t size, double value) except -1
     cdef inline int make_room(self) except -1
-    cdef inline int wait(self, const uint8_t *key, size_t size, double value) except -1
-    cdef int pass_on(self) except -1
+    cdef inline int buffer_pair(self, const uint8_t *key, size_t size, double value) except -1
+    cdef int flush_buffer(self) except -1
     cdef int flush_table(self) except -1

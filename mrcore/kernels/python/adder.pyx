@@ -160,7 +160,7 @@ cdef class FloatAdder(Sink):
             size = self.writer.key.used
             if self.writer.place is None and len(self.writer.keys.kinds) == 1:
                 self.plain = self.writer.keys.kinds[0]
-        return self.wait(text, size, PyFloat_AS_DOUBLE(<object>value))
+        return self.buffer_pair(text, size, PyFloat_AS_DOUBLE(<object>value))
 
     cdef int take_float(self, const uint8_t *key, size_t size, double value) except -1:
         """Consumes a pair whose key is already encoded, like :meth:`PairWriter.take_int`."""
@@ -169,13 +169,13 @@ cdef class FloatAdder(Sink):
             self.writer.pairs += 1
             return self.writer.add_value(key, size, value)
         self.make_room()
-        return self.wait(key, size, value)
+        return self.buffer_pair(key, size, value)
 
     cdef inline int make_room(self) except -1:
         """Empties the buffer into the table if another pair might not fit."""
-        return self.pass_on() if self.waiting == BATCH or KEY_BUFFER_BYTES - self.used < KEY_MAX else 0
+        return self.flush_buffer() if self.waiting == BATCH or KEY_BUFFER_BYTES - self.used < KEY_MAX else 0
 
-    cdef inline int wait(self, const uint8_t *key, size_t size, double value) except -1:
+    cdef inline int buffer_pair(self, const uint8_t *key, size_t size, double value) except -1:
         """Buffers a pair, or passes it to the writer if its key is too long. The buffer must have free space."""
         self.writer.pairs += 1
         if size > KEY_MAX:
@@ -188,7 +188,7 @@ cdef class FloatAdder(Sink):
         self.waiting += 1
         return 0
 
-    cdef int pass_on(self) except -1:
+    cdef int flush_buffer(self) except -1:
         """Adds the buffered pairs to the table, growing or flushing the table when it is full."""
         cdef size_t next = 0
         cdef size_t n = self.waiting
@@ -238,5 +238,5 @@ cdef class FloatAdder(Sink):
 
     def finish(self):
         """Flushes the buffered pairs and the table to the writer. Call it after the last pair."""
-        self.pass_on()
+        self.flush_buffer()
         self.flush_table()

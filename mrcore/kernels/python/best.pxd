@@ -16,8 +16,8 @@ cdef class BestRows(Folder):
     cdef size_t limit, count
     cdef Scratch text, heap
     cdef bint is_before(self, const entry *a, const entry *b) noexcept
-    cdef void sink(self, size_t place, size_t count) noexcept
+    cdef void sift_down(self, size_t place, size_t count) noexcept
     cdef int add(self, size_t index, const uint8_t *start, const uint8_t *end, const uint8_t *key, size_t key_size,
                  uint64_t position) except -1
-    cdef int clear_away(self) except -1
+    cdef int compact_values(self) except -1
     cdef int gather(self, Groups groups) except -1

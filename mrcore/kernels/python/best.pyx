@@ -14,7 +14,7 @@ from mrcore.kernels.base.memory cimport Scratch
 from mrcore.kernels.python.codec cimport ValueCodec
 from mrcore.kernels.python.fold cimport Folder
 from mrcore.kernels.python.groups cimport Groups
-from mrcore.kernels.shuffle._c cimport mr_rows_order
+from mrcore.kernels.shuffle._c cimport mr_rows_get_sort_key
 
 cdef enum:
     GARBAGE_BYTES = 64 << 10  # compaction starts once evicted values exceed the live values by this size
@@ -39,7 +39,7 @@ cdef class BestRows(Folder):
         cdef int comparison = compare_bytes(self.text.bytes + a.key, a.key_size, self.text.bytes + b.key, b.key_size)
         return comparison < 0 or (comparison == 0 and a.turn < b.turn)
 
-    cdef void sink(self, size_t place, size_t count) noexcept:
+    cdef void sift_down(self, size_t place, size_t count) noexcept:
         """Sifts the entry at index ``place`` down a max-heap of ``count`` entries."""
         cdef entry *heap = <entry *>self.heap.bytes
         cdef entry moved = heap[place]
@@ -64,7 +64,7 @@ cdef class BestRows(Folder):
         slot.key_size = key_size
         return self.text.put(start, end - start)
 
-    cdef int clear_away(self) except -1:
+    cdef int compact_values(self) except -1:
         """Copies the values still in the heap to a new buffer, to reclaim the space of evicted values."""
         cdef entry *heap = <entry *>self.heap.bytes
         cdef Scratch old = self.text
@@ -95,7 +95,7 @@ cdef class BestRows(Folder):
             start = groups.next_value(&end)
             if start == NULL:
                 break
-            if mr_rows_order(start, end, &key, &key_size) == NULL:
+            if mr_rows_get_sort_key(start, end, &key, &key_size) == NULL:
                 raise CorruptionError("a shuffle record is corrupt: it has a value without a sort key")
             position += 1
             heap = <entry *>self.heap.bytes
@@ -105,7 +105,7 @@ cdef class BestRows(Folder):
                     continue
                 live_bytes -= heap[0].size
                 self.add(0, start, end, key, key_size, position)
-                self.sink(0, self.count)
+                self.sift_down(0, self.count)
             else:
                 self.heap.reserve(sizeof(entry))
                 self.heap.used += sizeof(entry)
@@ -113,19 +113,19 @@ cdef class BestRows(Folder):
                 self.count += 1
                 if self.count == self.limit:  # build the heap only once it is full
                     for index in range(self.count // 2, 0, -1):
-                        self.sink(index - 1, self.count)
+                        self.sift_down(index - 1, self.count)
             live_bytes += end - start
             if self.text.used > 2 * live_bytes + GARBAGE_BYTES:
-                self.clear_away()
+                self.compact_values()
         heap = <entry *>self.heap.bytes
         if self.count < self.limit:
             for index in range(self.count // 2, 0, -1):
-                self.sink(index - 1, self.count)
+                self.sift_down(index - 1, self.count)
         for index in range(self.count, 1, -1):  # heapsort: move the worst entry to the end
             last = heap[index - 1]
             heap[index - 1] = heap[0]
             heap[0] = last
-            self.sink(0, index - 1)
+            self.sift_down(0, index - 1)
         return 0
 
     cdef int put_states(self, Groups groups, Scratch out) except -1:

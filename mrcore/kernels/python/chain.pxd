@@ -24,7 +24,7 @@ cdef class Calls:
     cdef size_t level
     cdef object group  # the values of the current group
     cdef int begin(self, size_t level, object argument) except -1
-    cdef int pass_over(self) except -1
+    cdef int forget_last_call(self) except -1
     cdef inline int begin_sink(self, size_t level, object element) except -1
     cdef object flattened(self, object result)
 

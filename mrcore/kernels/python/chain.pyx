@@ -86,7 +86,7 @@ cdef class Calls:
             self.begin(level, element)
         return 0
 
-    cdef int pass_over(self) except -1:
+    cdef int forget_last_call(self) except -1:
         """Forgets the last call, for a function such as a filter whose argument continues down the chain."""
         return self.begin(self.level, None)
 
@@ -167,7 +167,7 @@ cdef class Chain:
             else:
                 return self.drain(function(element, self.ctx), step + 1, "map")
             if self.calls is not None and kind != MAP:
-                self.calls.pass_over()
+                self.calls.forget_last_call()
             step += 1
         if self.calls is not None:
             self.calls.begin_sink(self.level + step + 1, element)

@@ -46,7 +46,7 @@ from libc.string cimport memcmp, memcpy, memmove, memset
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, mr_type, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.base.memory cimport Scratch, reserve_scratch
 from mrcore.kernels.python._objects cimport SHORT_UTF8_BYTES, append, short_utf8_of, str_of
 from mrcore.kernels.python.key_scalars cimport (
     get_decimal, get_ended_text, get_number, get_temporal, invert, nan_error, put_decimal, put_double,
@@ -253,7 +253,7 @@ cdef class KeyCodec:
         """Appends None: a run of FF bytes, the signature, and its inverted position within the key."""
         cdef size_t preceding_high_bytes = self.high_bytes if self.high_end == out.used else 0
         cdef size_t size = NONE_HIGH_BYTES - min(preceding_high_bytes, <size_t>NONE_HIGH_BYTES - 8)
-        memset(room_for(out, size), 0xFF, size)
+        memset(reserve_scratch(out, size), 0xFF, size)
         out.used += size
         out.put(<const uint8_t *>SIGNATURE, SIGNATURE_BYTES)
         self.nones += 1
@@ -454,7 +454,7 @@ cdef class ValueCodec:
         if put_plain_number(value, out):
             return 0
         cdef type kind = type(value)
-        cdef uint8_t *cursor = room_for(out, 16)
+        cdef uint8_t *cursor = reserve_scratch(out, 16)
         if kind is int:
             put_tagged(out, LARGE_INT, value.to_bytes(value.bit_length() // 8 + 1, "little", signed=True))
         elif kind is str:
@@ -493,7 +493,7 @@ cdef class ValueCodec:
     cdef int put_pickle(self, object value, Scratch out) except -1:
         """Appends a list or dict as a pickle, using the native pickler if it is small and simple."""
         # Leave 3 bytes for the tag and length, then close the gap once the length is known.
-        cdef uint8_t *start = room_for(out, 3 + SMALL_PICKLE_BYTES)
+        cdef uint8_t *start = reserve_scratch(out, 3 + SMALL_PICKLE_BYTES)
         cdef size_t size = dump_small(value, start + 3) if self.has_small_pickles else 0
         if not size:
             return put_tagged(out, PICKLE, self.dumps(value))
@@ -582,7 +582,7 @@ cdef inline bint put_plain_number(object value, Scratch out) except -1:
     if type(value) is not float:
         return False
     real = PyFloat_AS_DOUBLE(value)
-    cursor = room_for(out, 9)
+    cursor = reserve_scratch(out, 9)
     cursor[0] = FLOAT
     memcpy(cursor + 1, &real, 8)
     out.used += 9
@@ -590,7 +590,7 @@ cdef inline bint put_plain_number(object value, Scratch out) except -1:
 
 
 cdef int put_int_value(Scratch out, int64_t number) except -1:
-    cdef uint8_t *cursor = room_for(out, 16)
+    cdef uint8_t *cursor = reserve_scratch(out, 16)
     cursor[0] = INT
     out.used = mr_varint_put(cursor + 1, mr_zigzag(number)) - out.bytes
     return 0
@@ -598,7 +598,7 @@ cdef int put_int_value(Scratch out, int64_t number) except -1:
 
 cdef int put_tagged(Scratch out, uint8_t tag, bytes data) except -1:
     """Appends a tag, the length of ``data`` as a varint, and ``data``."""
-    room_for(out, 16)[0] = tag
+    reserve_scratch(out, 16)[0] = tag
     out.used = mr_varint_put(out.bytes + out.used + 1, PyBytes_GET_SIZE(data)) - out.bytes
     return append(out, PyBytes_AS_STRING(data), PyBytes_GET_SIZE(data))
 

@@ -22,7 +22,7 @@ from mrcore.kernels.aggregates._c cimport (
 )
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint64_t
-from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.base.memory cimport Scratch, reserve_scratch
 from mrcore.kernels.python._objects cimport append
 from mrcore.kernels.python.codec cimport ValueCodec, value_end
 from mrcore.kernels.python.groups cimport Groups
@@ -424,7 +424,7 @@ def fold_blocks(blocks, size_t block_bytes, Folder folder not None, counter, bin
 
 cdef int put_record(Scratch out, Scratch key, Scratch values) except -1:
     """Appends a shuffle record: the key and the values, each preceded by its length as a varint."""
-    cdef uint8_t *start = room_for(out, key.used + values.used + MR_RECORD_OVERHEAD)
+    cdef uint8_t *start = reserve_scratch(out, key.used + values.used + MR_RECORD_OVERHEAD)
     out.used = mr_varint_put(start, key.used) - out.bytes
     append(out, key.bytes, key.used)
     out.used = mr_varint_put(out.bytes + out.used, values.used) - out.bytes

@@ -1,12 +1,12 @@
 from libc.string cimport memcpy
 
 from mrcore.kernels.base._c cimport uint8_t, uint64_t
-from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.base.memory cimport Scratch, reserve_scratch
 
 
 cdef inline int put_number(uint64_t number, size_t size, Scratch out) except -1:
     """Appends the lowest 1 to 8 bytes of a number, big-endian."""
-    cdef uint8_t *cursor = room_for(out, 8)
+    cdef uint8_t *cursor = reserve_scratch(out, 8)
     cdef int index
     number <<= 64 - 8 * size
     for index in range(8):  # always write eight bytes, which compilers turn into one store

@@ -23,7 +23,7 @@ from libc.string cimport memchr
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base._c cimport MR_TYPE_DATE, MR_TYPE_TIMESTAMP, int64_t, uint8_t, uint64_t
-from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.base.memory cimport Scratch, reserve_scratch
 from mrcore.kernels.values._c cimport MR_DATE_MAX, MR_DATE_MIN, MR_DAY_US, mr_date, mr_date_days
 from mrcore.kernels.values.value cimport object_of
 
@@ -58,13 +58,13 @@ cdef uint64_t get_number(const uint8_t **cursor, const uint8_t *end, size_t size
 cdef int put_ended_text(const uint8_t *text, size_t size, Scratch out) except -1:
     """Appends text with each 00 escaped as 00 FF, and the terminator 00 00, so that other values can follow."""
     cdef size_t index
-    cdef uint8_t *cursor = room_for(out, size + 2)
+    cdef uint8_t *cursor = reserve_scratch(out, size + 2)
     for index in range(size):  # most texts are too short for memchr and memcpy to pay off
         cursor[0] = text[index]
         cursor += 1
         if not text[index]:
             out.used = cursor - out.bytes
-            cursor = room_for(out, size - index + 2)
+            cursor = reserve_scratch(out, size - index + 2)
             cursor[0] = 0xFF
             cursor += 1
     cursor[0] = 0

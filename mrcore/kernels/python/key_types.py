@@ -211,7 +211,7 @@ def _advice(key: Any) -> str:
     """Returns a message suffix with the first conversion that turns ``key`` into a valid key, or an empty string."""
     if is_missing(key):
         return "; write None"
-    for expression, convert in _WAYS:
+    for expression, convert in _KEY_CONVERSIONS:
         try:
             converted = convert(key)
             is_comparable = isinstance(key, str | bytes | int | float) or isinstance(converted, _TIMES)
@@ -245,11 +245,11 @@ def numpy_kind(key: Any) -> str:
 
 
 _TIMES = (datetime.date, datetime.timedelta)
-_HAVE_TEXTS = {"datetime", "decimal", "fractions", "ipaddress", "numpy", "pathlib", "uuid"}
+_MODULES_WITH_STABLE_STR = {"datetime", "decimal", "fractions", "ipaddress", "numpy", "pathlib", "uuid"}
 """Modules whose objects have the same ``str()`` in every process."""
 
 # The code to suggest, and a function that tries it. The function returns None or raises if it does not apply.
-_WAYS: tuple[tuple[str, Callable[[Any], Any]], ...] = (
+_KEY_CONVERSIONS: tuple[tuple[str, Callable[[Any], Any]], ...] = (
     ("key.value", lambda key: key.value if hasattr(type(key), "__members__") else None),
     ("int(key)", lambda key: int(key) if isinstance(key, int) else None),
     ("float(key)", lambda key: float(key) if isinstance(key, float) else None),
@@ -269,5 +269,5 @@ _WAYS: tuple[tuple[str, Callable[[Any], Any]], ...] = (
     ("key.value", lambda key: key.value if is_of_pandas(key) and hasattr(key, "asm8") else None),  # nanoseconds
     ("Decimal(key)", lambda key: Decimal(key) if isinstance(key, Decimal) else None),
     ("key.isoformat()", lambda key: key.isoformat() if isinstance(key, datetime.date | datetime.time) else None),
-    ("str(key)", lambda key: str(key) if type(key).__module__.partition(".")[0] in _HAVE_TEXTS else None),
+    ("str(key)", lambda key: str(key) if type(key).__module__.partition(".")[0] in _MODULES_WITH_STABLE_STR else None),
 )

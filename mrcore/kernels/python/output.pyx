@@ -30,7 +30,7 @@ from libc.string cimport memchr
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, uint8_t
-from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.base.memory cimport Scratch, reserve_scratch
 from mrcore.kernels.python._objects cimport SHORT_UTF8_BYTES, append, append_byte, is_ascii, short_utf8_of, utf8_of
 from mrcore.kernels.python.chain cimport Sink
 from mrcore.kernels.python.chain import YieldError
@@ -134,7 +134,7 @@ cdef class Output(Sink):
         if self.kinds[0] != ("str" if kind == c"s" else "bytes") or self.kinds[1] != "int" or is_none_key(key, size):
             return False
         put_escaped(self.payload, key, size)
-        cdef uint8_t *cursor = room_for(self.payload, MR_INT64_CHARS + 2)
+        cdef uint8_t *cursor = reserve_scratch(self.payload, MR_INT64_CHARS + 2)
         cdef size_t digits = mr_int64_format(total, cursor + 1)
         cursor[0] = c"\t"
         cursor[digits + 1] = c"\n"
@@ -381,9 +381,9 @@ cdef inline bint put_number(Scratch out, object value) except -1:
         number = _c.PyLong_AsLongLongAndOverflow(value, &overflow)
         if overflow:
             return False
-        size = mr_int64_format(number, room_for(out, MR_INT64_CHARS))
+        size = mr_int64_format(number, reserve_scratch(out, MR_INT64_CHARS))
     elif isfinite(PyFloat_AS_DOUBLE(value)):
-        size = mr_float64_format(PyFloat_AS_DOUBLE(value), room_for(out, MR_FLOAT64_CHARS))
+        size = mr_float64_format(PyFloat_AS_DOUBLE(value), reserve_scratch(out, MR_FLOAT64_CHARS))
     else:
         return False
     out.used += size
@@ -403,7 +403,7 @@ cdef inline int put_scalar_repr(Scratch out, object value) except -1:
     elif type(value) is str and is_ascii(value):
         text = utf8_of(value, &size)
     if text != NULL:
-        room_for(out, size + 2)
+        reserve_scratch(out, size + 2)
         if put_quoted(out, <const uint8_t *>text, size):
             return 0
         out.used = start
@@ -478,7 +478,7 @@ cdef int put_escaped(Scratch out, const uint8_t *text, size_t size) except -1:
     cdef size_t i
     cdef uint8_t *cursor
     cdef uint8_t byte
-    cursor = room_for(out, 2 * size)
+    cursor = reserve_scratch(out, 2 * size)
     for i in range(size):
         byte = text[i]
         if byte == c"\\" or byte == c"\t" or byte == c"\n":

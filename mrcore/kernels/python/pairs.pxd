@@ -65,14 +65,14 @@ cdef class PairWriter(Sink):
     cdef PyObject *plain  # equal to `text_type` while there is a table; else NULL
     cdef object last    # the last int object added, which the fast path recognizes by identity
     cdef int64_t last_number  # its value
-    cdef int wait(self, const uint8_t *key, size_t size, int64_t number) except -1
+    cdef int buffer_pair(self, const uint8_t *key, size_t size, int64_t number) except -1
     cdef int take_encoded(self, object element) except -1
     cdef int take_int(self, const uint8_t *key, size_t size, int64_t number) except -1
     cdef int take_value(self, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size) except -1
     cdef int leave_table(self) except -1
     cdef bint keep_number(self, object value) except -1
     cdef int add_batch(self) except -1
-    cdef int pass_on(self) except -1
+    cdef int add_long_keys(self) except -1
     cdef int add_sample(self, const uint8_t *key, size_t size) except -1
     cdef int add(self, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size) except -1
     cdef int encode_key(self, object key) except -1

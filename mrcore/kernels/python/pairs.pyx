@@ -20,7 +20,7 @@ import codecs
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t
 from mrcore.kernels.base.cpu cimport dispatch
-from mrcore.kernels.base.memory cimport Pages, Scratch, room_for
+from mrcore.kernels.base.memory cimport Pages, Scratch, reserve_scratch
 from mrcore.kernels.python._objects cimport SHORT_UTF8_BYTES, append_byte, short_utf8_of, str_of
 from mrcore.kernels.python.chain cimport END, Chain, Sink
 from mrcore.kernels.python.codec cimport STATE_TAG, KeyCodec, ValueCodec, may_imitate_none, put_int_value
@@ -150,14 +150,14 @@ cdef class PairWriter(Sink):
         elif size < MR_RADIX_ADD_SLACK and text != key_buffer:  # the table and buffer read past a key's end
             _c.mr_bytes_copy(key_buffer, text, size)
             text = key_buffer
-        return self.wait(text, size, self.last_number) if is_for_table else self.add_value(text, size, value)
+        return self.buffer_pair(text, size, self.last_number) if is_for_table else self.add_value(text, size, value)
 
     cdef int take_int(self, const uint8_t *key, size_t size, int64_t number) except -1:
         """Consumes a pair with an int value. The key must be encoded as by ``keys``, and have 16 readable bytes."""
         cdef bint suits_table = number == 1 or not self.counts_ones
         self.pairs += 1
         if suits_table and self.table is not None:
-            return self.wait(key, size, number)
+            return self.buffer_pair(key, size, number)
         if self.is_uniform and not suits_table:
             self.leave_table()
         self.value.used = 0
@@ -193,13 +193,13 @@ cdef class PairWriter(Sink):
         """Encodes a key into ``self.key``, after any partition prefix, and followed by readable padding."""
         self.key.used = 0
         if self.place is not None:
-            room_for(self.key, PREFIX)
+            reserve_scratch(self.key, PREFIX)
             self.key.used = PREFIX
         try:
             self.keys.encode(key, self.key)
         except (KeyTypeError, ValueError) as error:
             raise YieldError(str(error)) from None
-        room_for(self.key, MR_RADIX_ADD_SLACK)
+        reserve_scratch(self.key, MR_RADIX_ADD_SLACK)
         if self.place is not None:
             self.put_partition(key)
         elif type(key) is bytes or type(key) is str:
@@ -224,7 +224,7 @@ cdef class PairWriter(Sink):
         self.values.encode(value, self.value)
         return self.add(key, size, self.value.bytes, self.value.used)
 
-    cdef int wait(self, const uint8_t *key, size_t size, int64_t number) except -1:
+    cdef int buffer_pair(self, const uint8_t *key, size_t size, int64_t number) except -1:
         """Buffers a key and its int for the table, unless they must bypass it. Reads at least 16 bytes of the key."""
         cdef size_t used = self.offset[self.waiting]
         if size > KEY_MAX or self.bypass > 0:
@@ -237,7 +237,7 @@ cdef class PairWriter(Sink):
             self.is_full = mr_table_batch_put(&self.batch, key, size, number)
             return 0
         if self.waiting == BATCH or KEY_BUFFER_BYTES - used < size:
-            self.pass_on()
+            self.add_long_keys()
             used = 0
         _c.mr_bytes_copy(self.text + used, key, size)
         self.number[self.waiting] = number
@@ -271,7 +271,7 @@ cdef class PairWriter(Sink):
             elif not self.table.grow():
                 self.owner.flush_table()
 
-    cdef int pass_on(self) except -1:
+    cdef int add_long_keys(self) except -1:
         """Adds the buffered long keys to the table. A pair whose sum would overflow goes to the sort buffer."""
         cdef size_t next = 0
         cdef size_t n = self.waiting
@@ -359,7 +359,7 @@ cdef class PairWriter(Sink):
         """Adds all buffered keys to the table. Call it after the last pair."""
         if self.table is not None:
             self.add_batch()
-        self.pass_on()
+        self.add_long_keys()
 
 
 cdef inline const char *text_of(object key, Py_ssize_t *size, uint8_t *buffer) except? NULL:

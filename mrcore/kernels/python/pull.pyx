@@ -191,7 +191,7 @@ cdef class Partition:
                     self.next_steps.append(step)
                     break
                 if self.calls is not None and kind != MAP:
-                    self.calls.pass_over()
+                    self.calls.forget_last_call()
             else:
                 if self.calls is not None:
                     self.calls.begin(self.level + steps + 1, element)

@@ -6,7 +6,7 @@ from libc.string cimport memcpy
 
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, mr_column, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.base.memory cimport Scratch, reserve_scratch
 from mrcore.kernels.python.chain cimport Sink
 from mrcore.kernels.values.columns cimport Columns
 from mrcore.kernels.values.value cimport count_of
@@ -99,7 +99,7 @@ cdef class RowSink(Sink):
         cdef size_t row, rows = self.batch_rows
         cdef uint32_t index
         cdef mr_column *column
-        room_for(self.text, 1)
+        reserve_scratch(self.text, 1)
         self.batch_rows = 0
         self.text.used = 0
         for index in range(self.columns.count):

@@ -104,7 +104,7 @@ cdef extern from "shuffle/mr_radix.h" nogil:
     void mr_radix_clear_bucket(mr_radix *radix, uint32_t bucket)
     mr_status mr_radix_feed(mr_radix *radix, mr_tokenize_fn tokenize, const uint8_t *text, size_t size, int final,
                             int lower, size_t *consumed)
-    mr_status mr_radix_take(mr_radix *radix, const mr_table *table, uint32_t document, mr_table_cursor *cursor,
+    mr_status mr_radix_add_table(mr_radix *radix, const mr_table *table, uint32_t document, mr_table_cursor *cursor,
                             uint32_t *want)
     const int MR_RADIX_ADD_SLACK
     mr_status mr_radix_add(mr_radix *radix, const uint8_t *key, size_t size, const uint64_t *hash, const uint8_t *value,
@@ -124,12 +124,12 @@ cdef extern from "shuffle/mr_rows.h" nogil:
         uint32_t column
         uint8_t as_float
         uint8_t descends
-    size_t mr_rows_room(const mr_column *columns, uint32_t count, size_t row)
-    size_t mr_rows_key_room(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row)
+    size_t mr_rows_size_max(const mr_column *columns, uint32_t count, size_t row)
+    size_t mr_rows_key_size_max(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row)
     uint8_t *mr_rows_put(mr_rows_use use, const mr_column *columns, uint32_t count, size_t row, uint8_t *out)
     uint8_t *mr_rows_put_key(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row,
                              uint8_t *out)
-    const uint8_t *mr_rows_order(const uint8_t *at, const uint8_t *end, const uint8_t **key, size_t *size)
+    const uint8_t *mr_rows_get_sort_key(const uint8_t *at, const uint8_t *end, const uint8_t **key, size_t *size)
 
 cdef extern from "shuffle/mr_merge.h" nogil:
     ctypedef enum mr_emit:
@@ -180,7 +180,7 @@ cdef extern from "shuffle/mr_line_key.h" nogil:
         uint8_t terminator
         size_t record_size
     size_t mr_line_key_bound(const mr_line_order *order, size_t len)
-    size_t mr_line_key_room(const mr_line_order *order, const uint8_t *line, size_t len)
+    size_t mr_line_key_tight_bound(const mr_line_order *order, const uint8_t *line, size_t len)
     size_t mr_line_key(const mr_line_order *order, const uint8_t *line, size_t len, uint8_t *out)
 
 cdef extern from "shuffle/mr_line_record.h" nogil:
@@ -266,7 +266,7 @@ cdef extern from "shuffle/mr_buckets.h" nogil:
         mr_splitters splitters
         mr_buckets_total *totals
     size_t mr_buckets_ranges(size_t weight, uint32_t partitions)
-    size_t mr_buckets_room(size_t key_size, size_t value_size)
+    size_t mr_buckets_size_for_record(size_t key_size, size_t value_size)
     bint mr_buckets_add(mr_buckets_buffer *buffer, uint32_t partition, const uint8_t *key, size_t key_size,
                         const uint8_t *value, size_t value_size)
     void mr_buckets_distribute(mr_buckets_buffer *buffer)

@@ -16,7 +16,7 @@ cdef class BucketWriter:
     cdef int add_to(self, uint32_t partition, const uint8_t *key, size_t key_size, const uint8_t *value,
                     size_t value_size) except -1
     cdef int make_room(self, size_t key_size, size_t value_size) except -1
-    cdef int set_room(self, size_t room) except -1
+    cdef int resize_buffer(self, size_t room) except -1
     cdef int write(self) except -1
 
 

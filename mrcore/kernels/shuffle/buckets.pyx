@@ -59,7 +59,7 @@ cdef class BucketWriter:
         self.records = 0
         self.spills = 0
         self.memory_peak = 0
-        self.set_room(min(self.room_max, <size_t>BUFFER_INITIAL))
+        self.resize_buffer(min(self.room_max, <size_t>BUFFER_INITIAL))
 
     def append(self, bytes key not None, bytes value not None):
         """Adds a record to the partition that the hash of its key selects. This is the Python wrapper of ``add``."""
@@ -90,7 +90,7 @@ cdef class BucketWriter:
             RecordTooLarge: the memory budget cannot hold three copies of the record: the caller's, one in the buffer
                 and one in a block.
         """
-        cdef size_t needed = _c.mr_buckets_room(key_size, value_size)
+        cdef size_t needed = _c.mr_buckets_size_for_record(key_size, value_size)
         if self.run is None:
             raise ValueError("no run file is open: call begin() before adding records")
         if needed > max(<size_t>BUFFER_MIN, min(<size_t>self.scheme[1] // 3, RECORD_MAX)):
@@ -100,9 +100,9 @@ cdef class BucketWriter:
         self.spills += self.buffer.count > 0
         self.write()
         cdef size_t target_size = <size_t>BUFFER_INITIAL << min(self.spills // SPILLS_PER_DOUBLING, 8)
-        return self.set_room(max(needed, min(self.room_max, target_size)))
+        return self.resize_buffer(max(needed, min(self.room_max, target_size)))
 
-    cdef int set_room(self, size_t capacity) except -1:
+    cdef int resize_buffer(self, size_t capacity) except -1:
         """Resizes the empty buffer to ``capacity`` bytes, rounded up to a multiple of 8, and reallocates its index."""
         capacity = (capacity + 7) // 8 * 8
         if capacity == self.buffer.room:

@@ -10,7 +10,7 @@ from libc.string cimport memset
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base._c cimport mr_column, uint8_t, uint32_t
-from mrcore.kernels.base.memory cimport Pages, Scratch, numbers_of, room_for
+from mrcore.kernels.base.memory cimport Pages, Scratch, pack_uint32_array, reserve_scratch
 from mrcore.kernels.python.chain cimport Sink
 from mrcore.kernels.python.codec cimport ValueCodec
 from mrcore.kernels.shuffle cimport _c
@@ -74,9 +74,9 @@ cdef class RowLayout:
         value_columns = [column for column in range(len(self.types)) if column not in in_key]
         if has_order:
             value_columns.insert(0, len(self.types))
-        self.numbers = numbers_of([number_of_type(name) for name in self.stored_types])
-        self.columns = numbers_of([*value_columns, *sorted(in_key)])
-        self.in_place = numbers_of([*range(len(self.types)), SKIP])
+        self.numbers = pack_uint32_array([number_of_type(name) for name in self.stored_types])
+        self.columns = pack_uint32_array([*value_columns, *sorted(in_key)])
+        self.in_place = pack_uint32_array([*range(len(self.types)), SKIP])
         # The last two fields are the tag byte that starts each value, and the key for join rows with a null key.
         self.layout = _c.mr_flat_layout(
             parts, <uint32_t *><uint8_t *>self.numbers, <uint32_t *><uint8_t *>self.columns, len(keys),
@@ -197,7 +197,7 @@ def _raise_not_rows(column, value):
 
 cdef int put_record(Scratch out, const uint8_t *key, size_t key_size, const uint8_t *value, size_t size) except -1:
     """Appends a record to ``out``: the key and the value, each preceded by its size as a varint."""
-    cdef uint8_t *cursor = _c.mr_varint_put(room_for(out, key_size + size + _c.MR_RECORD_OVERHEAD + 8), key_size)
+    cdef uint8_t *cursor = _c.mr_varint_put(reserve_scratch(out, key_size + size + _c.MR_RECORD_OVERHEAD + 8), key_size)
     _c.mr_bytes_copy(cursor, key, key_size)
     cursor = _c.mr_varint_put(cursor + key_size, size)
     _c.mr_bytes_copy(cursor, value, size)
@@ -260,7 +260,7 @@ def tagged_blocks(BucketReader reader not None, layouts):
                 key.put(record.key, record.key_size)  # copied, because unpacking may modify the key in place
                 clear(row, 1)
                 unpack(layout, &record, 1, layout.in_place, row)
-                out = room_for(tagged, _c.mr_rows_room(row.column, row.count, 0))
+                out = reserve_scratch(tagged, _c.mr_rows_size_max(row.column, row.count, 0))
                 size = _c.mr_rows_put(native_role(layout), row.column, row.count, 0, out) - out
                 put_record(block, key.bytes, key.used, out, size)
             if block.used >= BLOCK_BYTES:
@@ -346,8 +346,8 @@ cdef class ShuffledRows:
         key_output_of = {index: output for output, index in keys if self.keeps_right and index not in output_of}
         if any([left.types[output] != right.types[index] for index, output in key_output_of.items()]):
             raise ValueError("the key columns of the inputs have different types")
-        self.right_targets = numbers_of([output_of.get(index, SKIP) for index in range(len(right.types))])
-        self.unmatched_targets = numbers_of(
+        self.right_targets = pack_uint32_array([output_of.get(index, SKIP) for index in range(len(right.types))])
+        self.unmatched_targets = pack_uint32_array(
             [output_of.get(index, key_output_of.get(index, SKIP)) for index in range(len(right.types))]
         )
         self.left_only = bytearray([output not in key_output_of.values() for output in range(len(left.types))])

@@ -17,7 +17,7 @@ from libc.string cimport memchr, memcmp, memcpy, memset
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base._c cimport uint8_t, uint32_t, uint64_t
-from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.base.memory cimport Scratch, reserve_scratch
 from mrcore.kernels.shuffle cimport _c
 from mrcore.kernels.shuffle.sort_buffer cimport SortBuffer
 from mrcore.kernels.text._grep cimport mr_grep_count_lines, mr_string
@@ -35,7 +35,7 @@ cdef extern from "shuffle/mr_line_key.h" nogil:
 cdef enum:
     LF = 10
     KEY_SLACK = 16  # bytes that must be readable from the start of a key (MR_RADIX_ADD_SLACK)
-    SAMPLE_KEYS = 8192  # the capacity of the array that SortBuffer.sampled() returns
+    SAMPLE_KEYS = 8192  # the capacity of the array that SortBuffer.sample_buffer() returns
     # Size of LineJoiner's output buffer, unless a single line needs more.
     OUT_BYTES = 256 << 10
     REPLACEMENT = 0xFFFD
@@ -292,7 +292,7 @@ cdef class LineSorter:
 
     def choose_ranges(self, const uint8_t[::1] text not None, uint64_t records):
         """Samples lines of ``text`` to choose the empty buffer's key ranges, sized for about ``records`` records."""
-        cdef uint64_t *words = self.buffer.sampled()
+        cdef uint64_t *words = self.buffer.sample_buffer()
         cdef size_t count = 0
         cdef size_t position = 0
         cdef const uint8_t *end
@@ -380,18 +380,19 @@ cdef class LineSorter:
         self.scratch.used = 0
         for number in range(self.sort_count):
             if not select_key_range(key, self.field_separator, &fields[number], &selected):
-                out = room_for(self.scratch, 1 + KEY_SLACK)
+                out = reserve_scratch(self.scratch, 1 + KEY_SLACK)
                 out[0] = 0
                 size = 1
             elif fields[number].is_numeric:
                 if selected.size and selected.at[0] in b" \t":  # unlike GNU sort, Hadoop skips no blanks
                     selected.size = 0
-                out = room_for(self.scratch, 1 + _c.mr_line_key_bound(&self.number_order, selected.size) + KEY_SLACK)
+                out = reserve_scratch(self.scratch,
+                                      1 + _c.mr_line_key_bound(&self.number_order, selected.size) + KEY_SLACK)
                 out[0] = 1
                 size = 1 + _c.mr_line_key(&self.number_order, selected.at, selected.size, out + 1)
             else:
                 size = selected.size + 2
-                out = room_for(self.scratch, size + KEY_SLACK)
+                out = reserve_scratch(self.scratch, size + KEY_SLACK)
                 out[0] = 1
                 # A key contains no LF, so shifting the bytes below LF up by one frees 0 for the terminator.
                 for index in range(selected.size):

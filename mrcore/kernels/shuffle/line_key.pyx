@@ -84,7 +84,7 @@ cdef class LineKeys:
 
 cdef bytes key_of(const _c.mr_line_order *order, const uint8_t *line, size_t size):
     """Returns the normalized key of a line as bytes."""
-    cdef bytearray buffer = bytearray(_c.mr_line_key_room(order, line, size))
+    cdef bytearray buffer = bytearray(_c.mr_line_key_tight_bound(order, line, size))
     cdef char *out = buffer
     return out[:_c.mr_line_key(order, line, size, <uint8_t *>out)]
 

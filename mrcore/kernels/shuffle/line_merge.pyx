@@ -8,7 +8,7 @@ from cpython.object cimport PyObject
 from libc.string cimport memchr, memcmp, memcpy
 
 from mrcore.kernels.base._c cimport uint8_t
-from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.base.memory cimport Scratch, reserve_scratch
 from mrcore.kernels.shuffle cimport _c
 from mrcore.kernels.shuffle.line_key cimport LineKeys
 
@@ -69,7 +69,7 @@ def merge_streams(order, streams):
                 out.put(top.line.text + start, size)
                 start += size
                 yield take_bytes(out)
-            target = room_for(out, top.line.size - start + 1)
+            target = reserve_scratch(out, top.line.size - start + 1)
             memcpy(target, top.line.text + start, top.line.size - start)
             target[top.line.size - start] = keys.order.terminator
             out.used += top.line.size - start + (keys.order.record_size == 0)
@@ -195,9 +195,9 @@ cdef class Cursor:
         self.line.text = text
         self.line.size = size
         if order.field_count:
-            key = room_for(
+            key = reserve_scratch(
                 self.key,
-                _c.mr_line_key_bound(order, size) if size < LONG_LINE_BYTES else _c.mr_line_key_room(order, text, size),
+                _c.mr_line_key_bound(order, size) if size < LONG_LINE_BYTES else _c.mr_line_key_tight_bound(order, text, size),
             )
             self.line.key_size = _c.mr_line_key(order, text, size, key)
             self.line.key = key
@@ -219,7 +219,7 @@ cdef class Previous:
         """Saves a copy of the line's key, and of its text if the order has a last-resort comparison."""
         self.line.key_size = line.key_size
         self.line.size = line.size if keys.has_last_resort else 0
-        cdef uint8_t *buffer = room_for(self.copy, self.line.key_size + self.line.size)
+        cdef uint8_t *buffer = reserve_scratch(self.copy, self.line.key_size + self.line.size)
         self.line.key = buffer
         self.line.text = buffer + line.key_size
         self.is_set = True
@@ -251,7 +251,7 @@ cdef class Heap:
         self.keys = keys
         self.array = Scratch()
         self.owned = [Cursor(keys, blocks, index) for index, blocks in enumerate(streams)]
-        self.cursors = <PyObject **>room_for(self.array, len(self.owned) * sizeof(PyObject *))
+        self.cursors = <PyObject **>reserve_scratch(self.array, len(self.owned) * sizeof(PyObject *))
         for cursor in self.owned:
             if cursor.advance_across_blocks():
                 self.cursors[self.count] = <PyObject *>cursor

@@ -323,7 +323,7 @@ def chunks_in_range(const uint8_t[::1] block not None, bytes start not None, byt
     return buffer[:out - begin]
 
 
-def put_before(const uint8_t[::1] block not None, bytes prefix not None):
+def prefix_keys(const uint8_t[::1] block not None, bytes prefix not None):
     """Returns a copy of a block of ``bytes`` or ``states`` records with ``prefix`` prepended to every key.
 
     Raises:

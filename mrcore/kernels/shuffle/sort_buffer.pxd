@@ -22,7 +22,7 @@ cdef class SortBuffer:
     cdef size_t at, end              # the entries [at, end) are loaded but not written yet
     cdef bint writing                # whether blocks() has started a partition and not finished it
     cdef void set_splitters(self, list splitters) except *
-    cdef uint64_t *sampled(self) except NULL
+    cdef uint64_t *sample_buffer(self) except NULL
     cdef void set_ranges(self, size_t n, uint64_t records) except *
     cdef void divide(self, size_t bytes_max) except *
     cdef bint add(self, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size) except -1

@@ -170,9 +170,9 @@ cdef class SortBuffer:
 
         The buffer must be empty.
         """
-        self.set_ranges(_c.mr_table_sample(&table.table, self.sampled(), SAMPLE_WORDS), records)
+        self.set_ranges(_c.mr_table_sample(&table.table, self.sample_buffer(), SAMPLE_WORDS), records)
 
-    cdef uint64_t *sampled(self) except NULL:
+    cdef uint64_t *sample_buffer(self) except NULL:
         """Returns the array to fill with sampled key prefixes for :meth:`set_ranges`. The buffer must be empty."""
         if not self.empty:
             raise ValueError("cannot change the key ranges while the buffer holds records")
@@ -247,7 +247,7 @@ cdef class SortBuffer:
                 "keys earlier"
             )
         with nogil:
-            status = _c.mr_radix_take(&self.radix, &table.table, document, &self.taken, &chunks_needed)
+            status = _c.mr_radix_add_table(&self.radix, &table.table, document, &self.taken, &chunks_needed)
         self.full = status == _c.MR_NEED_ROOM
         if not self.full:
             memset(&self.taken, 0, sizeof(_c.mr_table_cursor))

@@ -12,20 +12,20 @@ cdef extern from "streaming/mr_windows.h" nogil:
     ctypedef struct mr_windows:
         int64_t size, every, offset, grace
         int together
-    ctypedef struct mr_windows_at:
+    ctypedef struct mr_windows_cursor:
         size_t row, late
         int64_t end, last
         int inside
     size_t mr_clock_run(mr_clock *clock, const mr_column *time, size_t rows, uint32_t *taken, uint64_t *times,
                         uint64_t *watermarks)
     size_t mr_windows_run(const mr_windows *windows, const uint64_t *times, const uint64_t *watermarks, size_t rows,
-                          mr_windows_at *at, uint32_t *taken, uint64_t *starts, uint64_t *ends)
+                          mr_windows_cursor *at, uint32_t *taken, uint64_t *starts, uint64_t *ends)
     ctypedef struct mr_days:
         const int64_t *bounds
         size_t count
         int64_t grace
     size_t mr_days_run(const mr_days *days, const uint64_t *times, const uint64_t *watermarks, size_t rows,
-                       mr_windows_at *at, uint32_t *taken, uint64_t *starts, uint64_t *ends)
+                       mr_windows_cursor *at, uint32_t *taken, uint64_t *starts, uint64_t *ends)
 
 cdef extern from "streaming/mr_seen.h" nogil:
     ctypedef struct mr_seen_id:
@@ -38,31 +38,33 @@ cdef extern from "streaming/mr_seen.h" nogil:
         int64_t within
     void mr_seen_hash(const mr_column *columns, const uint32_t *by, size_t count, mr_hash128 partition,
                       const uint32_t *taken, size_t rows, mr_seen_id *ids)
-    size_t mr_seen_take(mr_seen *seen, mr_seen_id *ids, size_t rows, uint32_t *taken, uint64_t *times,
+    size_t mr_seen_deduplicate(mr_seen *seen, mr_seen_id *ids, size_t rows, uint32_t *taken, uint64_t *times,
                         uint64_t *watermarks, size_t *changed, uint64_t *late)
     void mr_seen_put(mr_seen *seen, const mr_seen_id *ids, size_t count)
-    int64_t mr_seen_know(const mr_seen *seen, const mr_bloom *known)
+    int64_t mr_seen_fill_bloom(const mr_seen *seen, const mr_bloom *known)
     void mr_seen_fetch(mr_seen *seen, const mr_seen *older, const mr_bloom *known, const mr_seen_id *ids, size_t rows)
-    void mr_seen_forget(mr_seen *seen, int64_t watermark, uint64_t slots)
+    void mr_seen_expire(mr_seen *seen, int64_t watermark, uint64_t slots)
 
 cdef extern from "streaming/mr_places.h" nogil:
-    const size_t MR_PLACES
+    const size_t MR_BATCH_PANES_MAX
     ctypedef struct mr_places:
         int64_t last
         size_t rows[9]
-    void mr_places_run(const mr_windows *windows, int64_t pane, const uint64_t *times, const uint64_t *watermarks,
+    void mr_places_group_by_pane(const mr_windows *windows, int64_t pane, const uint64_t *times,
+                                 const uint64_t *watermarks,
                        size_t rows, uint32_t *taken, mr_places *found)
     const int64_t MR_PLACES_ALL
-    ctypedef struct mr_near:
+    ctypedef struct mr_pane_pair:
         int64_t begin, border, end
         int64_t *late
-    int mr_places_near(const mr_near *near, mr_clock *clock, const mr_column *time, size_t rows, int64_t *border)
+    int mr_places_try_pane_pair(const mr_pane_pair *near, mr_clock *clock, const mr_column *time, size_t rows,
+                                int64_t *border)
     size_t mr_places_divide(const mr_column *time, size_t rows, int64_t border, uint32_t *taken)
 
 cdef extern from "streaming/mr_sessions.h" nogil:
     ctypedef struct mr_session:
         int64_t start, end
-    ctypedef struct mr_shown:
+    ctypedef struct mr_emitted_window:
         int64_t start, end
     ctypedef struct mr_sessions:
         int64_t gap, border, before, grace
@@ -72,7 +74,7 @@ cdef extern from "streaming/mr_sessions.h" nogil:
         uint8_t *bytes
         uint8_t *open
         uint8_t *values
-        mr_shown *shown
+        mr_emitted_window *shown
         size_t held_room, bytes_room, open_room, values_room, shown_room
         size_t want_held, want_bytes, want_open, want_values, want_shown
         uint64_t late
@@ -119,7 +121,7 @@ cdef extern from "streaming/mr_dense.h" nogil:
     int mr_dense_add(mr_dense *table, mr_dense *older, const uint64_t *times, int64_t border, const mr_column *columns,
                      size_t rows)
     uint64_t mr_dense_count(const mr_dense *table, int64_t *least, int64_t *most)
-    int mr_dense_join(mr_dense *table, const mr_dense *other)
+    int mr_dense_merge(mr_dense *table, const mr_dense *other)
     size_t mr_dense_records(const mr_dense *table, uint64_t *next, uint8_t *out, size_t room)
     mr_status mr_dense_results(const mr_dense *table, uint64_t *next, const int64_t *bounds, mr_result_table *results,
                                size_t *rows)

@@ -10,4 +10,4 @@ cdef class DenseTable:
     cdef States states
     cdef Pages groups
     cdef uint64_t rows  # upper bound on the rows added since the last clear()
-    cdef bint add_near(self, Columns columns, DenseTable older, const uint64_t *times, int64_t border) except -1
+    cdef bint add_by_time(self, Columns columns, DenseTable older, const uint64_t *times, int64_t border) except -1

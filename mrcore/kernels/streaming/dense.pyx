@@ -70,9 +70,9 @@ cdef class DenseTable:
                 f"column {self.table.by} of {columns.types} cannot be the key of a dense table: it is missing or "
                 "holds text"
             )
-        return self.add_near(columns, None, NULL, 0)
+        return self.add_by_time(columns, None, NULL, 0)
 
-    cdef bint add_near(self, Columns columns, DenseTable older, const uint64_t *times, int64_t border) except -1:
+    cdef bint add_by_time(self, Columns columns, DenseTable older, const uint64_t *times, int64_t border) except -1:
         """Adds a batch, sending the rows with a time before ``border`` to the table ``older``, if one is given.
 
         Returns whether the rows were added, which is all or nothing.
@@ -101,7 +101,7 @@ cdef class DenseTable:
                 "the dense tables cannot be joined: their aggregate states differ or do not support merging"
             )
         self.rows += other.rows
-        return self.rows <= ROWS_MAX and _c.mr_dense_join(&self.table, &other.table) != 0
+        return self.rows <= ROWS_MAX and _c.mr_dense_merge(&self.table, &other.table) != 0
 
     def records(self, size_t room=64 << 10):
         """Yields the groups in the order of their keys, as blocks of records with encoded states."""
@@ -128,7 +128,7 @@ cdef class DenseTable:
         self.table.arena.end = self.table.groups + self.groups.size // sizeof(uint64_t)
 
 
-cdef class NearPanes:
+cdef class RecentPanes:
     """A fast path that adds a batch directly to the dense tables of the two newest panes (time slices).
 
     It applies only if every row falls into one of these panes and is on time.
@@ -139,7 +139,7 @@ cdef class NearPanes:
 
     cdef Clock clock
     cdef DenseTable newer, older
-    cdef _c.mr_near near
+    cdef _c.mr_pane_pair near
     cdef Columns newer_rows, older_rows
     cdef Pages selection
 
@@ -175,15 +175,15 @@ cdef class NearPanes:
         cdef int64_t border
         if columns.types != self.clock.types:
             raise ValueError(f"expected columns of types {self.clock.types}, got {columns.types}")
-        if not _c.mr_places_near(&self.near, &self.clock.clock, time, columns.rows, &border):
+        if not _c.mr_places_try_pane_pair(&self.near, &self.clock.clock, time, columns.rows, &border):
             return None
         if border == _c.MR_PLACES_ALL:
             # All rows are in the newer pane.
-            if self.newer is not None and self.newer.add_near(columns, None, NULL, 0):
+            if self.newer is not None and self.newer.add_by_time(columns, None, NULL, 0):
                 return ()
             return ((self.near.border, columns),)
         if (self.newer is not None and self.older is not None and
-                self.newer.add_near(columns, self.older, time.numbers, border)):
+                self.newer.add_by_time(columns, self.older, time.numbers, border)):
             return ()
         return self.split_by_pane(columns, border)
 

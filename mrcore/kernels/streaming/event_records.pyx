@@ -30,7 +30,7 @@ from array import array
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport mr_string
-from mrcore.kernels.base.memory cimport numbers_of, room_for
+from mrcore.kernels.base.memory cimport pack_uint32_array, reserve_scratch
 from mrcore.kernels.shuffle._c cimport mr_varint_get, mr_varint_put
 from mrcore.kernels.streaming.sorted_records cimport (
     VARINT_MAX, WORD, Record, RecordBuffer, get_time, get_word, put_time, put_word, read_record,
@@ -77,17 +77,17 @@ cdef bint put_ordered(Scratch out, Columns batch, const uint32_t *columns, size_
     for index in range(count):
         column = &batch.column[columns[index]]
         if is_null(column, row):
-            room_for(out, 1)[0] = 0
+            reserve_scratch(out, 1)[0] = 0
             out.used += 1
             has_null = True
             continue
         if not _c.mr_type_is_text(column.type):
-            cursor = room_for(out, 1 + WORD)
+            cursor = reserve_scratch(out, 1 + WORD)
             cursor[0] = 1
             out.used = put_word(cursor + 1, ordered_bits(column.type, column.numbers[row])) - out.bytes
             continue
         text = column.strings[row]
-        cursor = room_for(out, 2 * text.size + 3)
+        cursor = reserve_scratch(out, 2 * text.size + 3)
         cursor[0] = 1
         cursor += 1
         # Escape 00 as 00 FF without a branch: always write the FF, and keep it only after a zero byte.
@@ -294,11 +294,11 @@ cdef class EventWriter:
         self.grace = grace
         self.deleted = deleted
         self.time, self.watermark = times
-        self.key = numbers_of(key)
+        self.key = pack_uint32_array(key)
         self.key_count = len(key)
-        self.row = numbers_of(row)
+        self.row = pack_uint32_array(row)
         self.row_count = len(row)
-        self.order = numbers_of(order)
+        self.order = pack_uint32_array(order)
         self.order_count = len(order)
         self.number = number
         self.side = side
@@ -350,14 +350,14 @@ cdef class EventWriter:
         """Writes a row's tie-breaking bytes to ``record_key``, leaving space before them for a time and a tag byte."""
         cdef uint8_t *out
         self.record_key.used = 0
-        out = room_for(self.record_key, 2 + 3 * WORD) + WORD + 1
+        out = reserve_scratch(self.record_key, 2 + 3 * WORD) + WORD + 1
         out[0] = self.number
         self.record_key.used = WORD + 2
         if self.order_count:
             put_ordered(self.record_key, batch, <const uint32_t *><char *>self.order, self.order_count, row)
             if not self.breaks_ties:
                 return 0
-        put_word(put_word(room_for(self.record_key, 2 * WORD), self.position), <uint64_t>self.count << 32)
+        put_word(put_word(reserve_scratch(self.record_key, 2 * WORD), self.position), <uint64_t>self.count << 32)
         self.record_key.used += WORD + 4
         self.count += 1
         return 0
@@ -370,7 +370,7 @@ cdef class EventWriter:
         cdef uint8_t *out
         cdef bytes long_key
         self.value.used = 0
-        room_for(self.value, start + VARINT_MAX)
+        reserve_scratch(self.value, start + VARINT_MAX)
         self.value.used = start
         has_null = put_ordered(self.value, batch, <const uint32_t *><char *>self.key, self.key_count, row)
         key_size = self.value.used - start
@@ -384,11 +384,11 @@ cdef class EventWriter:
             self.value.used = mr_varint_put(self.value.bytes + WORD + 1, key_size) - self.value.bytes
             self.value.put(long_key, key_size)
         if is_late:
-            put_time(room_for(self.value, WORD), <int64_t>batch.column[self.time].numbers[row])
+            put_time(reserve_scratch(self.value, WORD), <int64_t>batch.column[self.time].numbers[row])
             self.value.used += WORD
         if self.deleted >= 0 and batch.column[self.deleted].numbers[row]:
             return 0
-        out = room_for(self.value, row_size_bound(batch, columns, self.row_count, row))
+        out = reserve_scratch(self.value, row_size_bound(batch, columns, self.row_count, row))
         self.value.used = put_row(out, batch, columns, self.row_count, row) - self.value.bytes
         return 0
 
@@ -425,7 +425,7 @@ def with_columns(bytes events not None, types, places):
         read_row(event.row, event.row_size, batch.column, count, 0)
         value.used = 0
         value.put(record.value, event.row - record.value)
-        out = room_for(value, row_size_bound(batch, columns, column_count, 0))
+        out = reserve_scratch(value, row_size_bound(batch, columns, column_count, 0))
         value.used = put_row(out, batch, columns, column_count, 0) - value.bytes
         memcpy(rewritten.begin(record.key, record.key_size, value.used), value.bytes, value.used)
     return b"".join(rewritten.take_sorted(len(events) + 1))
@@ -465,7 +465,7 @@ cdef class OutputRows:
                  size_t later_size, const uint8_t *left, size_t left_size, const uint8_t *right,
                  size_t right_size) except -1:
         """Adds a row whose tie-breaker is ``order`` followed by ``later_order``. A side of size 0 is all nulls."""
-        cdef uint8_t *out = room_for(self.rows,
+        cdef uint8_t *out = reserve_scratch(self.rows,
                                      WORD + 3 * VARINT_MAX + order_size + later_size + left_size + right_size)
         memcpy(out, &time, WORD)
         out = mr_varint_put(out + WORD, order_size + later_size)

@@ -11,7 +11,7 @@ from libc.string cimport memmove
 from posix.unistd cimport pread
 
 from mrcore.kernels.base cimport _c
-from mrcore.kernels.base.memory cimport room_for
+from mrcore.kernels.base.memory cimport reserve_scratch
 from mrcore.kernels.streaming.sorted_records cimport WORD, compare, get_word, read_record
 
 cdef enum:
@@ -92,7 +92,7 @@ cdef class HashedRun:
         cdef uint8_t *data
         if number != self.loaded:
             self.loaded = <size_t>-1
-            data = room_for(self.buffer, size)
+            data = reserve_scratch(self.buffer, size)
             while filled < size:
                 bytes_read = pread(self.fd, data + filled, size - filled, offset + filled)
                 if bytes_read > 0:

@@ -29,7 +29,7 @@ from heapq import heapify, heappop, heappush
 from mrcore.errors import BudgetError, CorruptionError, UserCodeError
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, mr_string, mr_type, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.base.memory cimport Scratch, reserve_scratch
 from mrcore.kernels.python.codec cimport ValueCodec, value_end
 from mrcore.kernels.python.state_values cimport encode_state
 from mrcore.kernels.shuffle._c cimport mr_varint_get, mr_varint_put
@@ -197,7 +197,7 @@ cdef class KeyCache:
     cdef int resize(self, size_t count) except -1:
         """Rehashes all keys into ``count`` slots, which must be a power of two."""
         cdef Scratch memory = Scratch()
-        self.slots = <Slot *>room_for(memory, count * sizeof(Slot))
+        self.slots = <Slot *>reserve_scratch(memory, count * sizeof(Slot))
         self.memory = memory
         self.slot_count = count
         memset(self.slots, 0, count * sizeof(Slot))
@@ -300,7 +300,7 @@ cdef class RowEncoder:
         cdef Py_ssize_t matched_count = 0
         cdef mr_type kind
         self.row.used = 0
-        memset(room_for(self.row, count // 8 + 1), 0, count // 8 + 1)
+        memset(reserve_scratch(self.row, count // 8 + 1), 0, count // 8 + 1)
         self.row.used = count // 8 + 1
         if not self.names:
             return self.put(_c.MR_TYPE_BINARY, self.convert(0, element))
@@ -338,7 +338,7 @@ cdef class RowEncoder:
                 size = len(<bytes>value)
             else:
                 return False
-            self.row.used = mr_varint_put(room_for(self.row, VARINT_MAX), size) - self.row.bytes
+            self.row.used = mr_varint_put(reserve_scratch(self.row, VARINT_MAX), size) - self.row.bytes
             self.row.put(<const uint8_t *>text, size)
             return True
         if kind == _c.MR_TYPE_INT and type(value) is int:
@@ -351,7 +351,7 @@ cdef class RowEncoder:
         elif count_of(value, &number) != <int>kind:
             return False
         if not overflow:
-            memcpy(room_for(self.row, sizeof(number)), &number, sizeof(number))
+            memcpy(reserve_scratch(self.row, sizeof(number)), &number, sizeof(number))
             self.row.used += sizeof(number)
         return not overflow
 
@@ -725,11 +725,11 @@ cdef class KeyedCalls:
             key.wake_up = INT64_MAX
         # Without timers and state the value stays empty, which deletes the key.
         if count or key.state is not None:
-            out = mr_varint_put(put_time(room_for(value, 2 * WORD + VARINT_MAX), key.touched), count)
+            out = mr_varint_put(put_time(reserve_scratch(value, 2 * WORD + VARINT_MAX), key.touched), count)
             value.used = (put_time(out, key.wake_up) if count else out) - value.bytes
             for name, packed_time in key.timers.items() if count else ():
                 text = name.encode("utf-8", "surrogatepass")
-                out = put_time(room_for(value, WORD + 1 + VARINT_MAX), packed_time >> 1)
+                out = put_time(reserve_scratch(value, WORD + 1 + VARINT_MAX), packed_time >> 1)
                 out[0] = packed_time & 1
                 value.used = mr_varint_put(out + 1, len(text)) - value.bytes
                 value.put(text, len(text))

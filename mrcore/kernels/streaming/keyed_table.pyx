@@ -17,11 +17,11 @@ from libc.string cimport memcmp, memcpy
 from mrcore.errors import BudgetError, CorruptionError
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t
-from mrcore.kernels.base.memory cimport room_for
+from mrcore.kernels.base.memory cimport reserve_scratch
 from mrcore.kernels.shuffle._c cimport mr_varint_put
 from mrcore.kernels.streaming.hashed_runs cimport HashedRun
 from mrcore.kernels.streaming.sorted_records cimport (
-    VARINT_MAX, WORD, Entries, Entry, Record, compare, get_time, get_word, own_record, put_word, read_record,
+    VARINT_MAX, WORD, Entries, Entry, Record, compare, get_time, get_word, read_trusted_record, put_word, read_record,
 )
 
 cdef enum:
@@ -99,7 +99,7 @@ cdef class KeyedTable:
         for index in range(count):
             header = header_of(self, offsets[index])
             header.change = 0
-            end = own_record(<const uint8_t *>(header + 1), &record)
+            end = read_trusted_record(<const uint8_t *>(header + 1), &record)
             # A deletion needs to be written only if a run may have the key.
             if record.value_size or may_have(self.runs, get_word(record.key)):
                 entries.add(<const uint8_t *>(header + 1))
@@ -126,7 +126,7 @@ cdef class KeyedTable:
         cdef Record record
         while self.slots[index]:
             if self.slots[index] >> 32 == hash >> 32:
-                own_record(<const uint8_t *>(header_of(self, self.slots[index]) + 1), &record)
+                read_trusted_record(<const uint8_t *>(header_of(self, self.slots[index]) + 1), &record)
                 if record.key_size == WORD + size and not memcmp(record.key + WORD, key, size):
                     break
             index = (index + 1) & (self.slot_count - 1)
@@ -151,13 +151,13 @@ cdef class KeyedTable:
         cdef uint8_t *run_key
         value[0] = mr_string(NULL, 0)
         if slot:
-            own_record(<const uint8_t *>(header_of(self, slot) + 1), &record)
+            read_trusted_record(<const uint8_t *>(header_of(self, slot) + 1), &record)
             value[0] = mr_string(record.value, record.value_size)
             return 0
         for run in self.runs:
             if not run.may_have(hash):
                 continue
-            run_key = room_for(self.wanted, WORD + size)
+            run_key = reserve_scratch(self.wanted, WORD + size)
             memcpy(put_word(run_key, hash), key, size)
             if (
                 run.seek(run_key, WORD + size, &record)

@@ -4,7 +4,7 @@ from libc.string cimport memcmp
 
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Scratch
-from mrcore.kernels.shuffle._c cimport mr_rows_key, mr_rows_key_room, mr_rows_put_key
+from mrcore.kernels.shuffle._c cimport mr_rows_key, mr_rows_key_size_max, mr_rows_put_key
 from mrcore.kernels.streaming cimport _c
 from mrcore.kernels.values._c cimport mr_ordered_put_int
 from mrcore.kernels.values.columns cimport Columns
@@ -103,7 +103,7 @@ cdef class OrderedRows:
                     return row
                 end = <int64_t>ends.numbers[row]
                 end_size = mr_ordered_put_int(encoded_end, end) - encoded_end
-            self.keys.reserve(mr_rows_key_room(by, self.count, columns.column, row))
+            self.keys.reserve(mr_rows_key_size_max(by, self.count, columns.column, row))
             key = self.keys.bytes + self.keys.used
             # Encode the key columns and the window end, then cut the window end off.
             size = mr_rows_put_key(by, self.count, columns.column, row, key) - key - end_size

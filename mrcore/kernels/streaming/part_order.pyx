@@ -10,9 +10,9 @@ from libc.string cimport memchr, memcpy
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base._c cimport uint8_t, uint32_t
-from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.base.memory cimport Scratch, reserve_scratch
 from mrcore.kernels.shuffle._c cimport (
-    mr_record_decode_bytes, mr_rows_key, mr_rows_key_room, mr_rows_put_key, mr_varint_put,
+    mr_record_decode_bytes, mr_rows_key, mr_rows_key_size_max, mr_rows_put_key, mr_varint_put,
 )
 from mrcore.kernels.streaming.sorted_records cimport VARINT_MAX, Record, compare
 from mrcore.kernels.values.columns cimport Columns
@@ -31,7 +31,7 @@ def column_keys(list by not None, Py_ssize_t descending, Columns batch not None)
     """
     cdef uint32_t count = len(by)
     cdef Scratch memory = Scratch()
-    cdef mr_rows_key *columns = <mr_rows_key *>room_for(memory, count * sizeof(mr_rows_key))
+    cdef mr_rows_key *columns = <mr_rows_key *>reserve_scratch(memory, count * sizeof(mr_rows_key))
     cdef Scratch key = Scratch()
     cdef list keys = []
     cdef uint8_t *descending_start
@@ -42,7 +42,7 @@ def column_keys(list by not None, Py_ssize_t descending, Columns batch not None)
     if descending >= <Py_ssize_t>count:
         raise IndexError(f"the descending column {descending} of {count} sort columns is out of range")
     for row in range(batch.rows):
-        end = room_for(key, mr_rows_key_room(columns, count, batch.column, row))
+        end = reserve_scratch(key, mr_rows_key_size_max(columns, count, batch.column, row))
         if descending >= 0:
             # Encode the key without and with the descending column to find that column's bytes, and invert them.
             descending_start = mr_rows_put_key(columns, descending, batch.column, row, end)
@@ -61,12 +61,12 @@ def key_records(list keys not None, uint8_t part, bytes greatest not None):
     only among tied events, which state from an earlier release may contain.
     """
     cdef Scratch records = Scratch()
-    cdef uint8_t *out = room_for(records, 0)
+    cdef uint8_t *out = reserve_scratch(records, 0)
     cdef bytes key
     for key in keys:
         if compare(key, len(key), greatest, len(greatest)) > 0:
             greatest = key
-        out = mr_varint_put(room_for(records, VARINT_MAX + len(greatest) + 2), len(greatest))
+        out = mr_varint_put(reserve_scratch(records, VARINT_MAX + len(greatest) + 2), len(greatest))
         memcpy(out, <const char *>greatest, len(greatest))
         out += len(greatest)
         out[0] = 1
@@ -80,7 +80,7 @@ def parts_of(const uint8_t[::1] records not None):
     cdef const uint8_t *cursor = &records[0] if records.shape[0] else NULL
     cdef const uint8_t *end = cursor + records.shape[0]
     cdef Scratch memory = Scratch()
-    cdef uint8_t *parts = room_for(memory, records.shape[0])
+    cdef uint8_t *parts = reserve_scratch(memory, records.shape[0])
     cdef size_t count = 0
     cdef Record record
     while cursor < end:

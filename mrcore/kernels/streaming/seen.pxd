@@ -4,7 +4,7 @@ from mrcore.kernels.streaming cimport _c
 from mrcore.kernels.values.columns cimport Columns
 
 
-cdef class OlderIds:
+cdef class SpilledIds:
     cdef _c.mr_seen seen
     cdef _c.mr_bloom known
     cdef Pages pages
@@ -27,7 +27,7 @@ cdef class SeenIds:
     cdef public uint64_t late, repeated
     cdef public list full
     cdef int make_room(self, uint64_t extra_ids) except -1
-    cdef int put_away(self) except -1
+    cdef int spill_table(self) except -1
     cdef int fetch(self, const _c.mr_seen_id *ids, size_t rows) except -1
     cdef int keep(self, const _c.mr_seen_id *ids, size_t count) except -1
     cdef size_t take(self, Columns columns, uint32_t *taken, uint64_t *times, uint64_t *watermarks, size_t rows,

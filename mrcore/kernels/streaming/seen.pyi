@@ -4,7 +4,7 @@ from typing_extensions import Buffer
 
 BLOCK: int
 
-class OlderIds: ...
+class SpilledIds: ...
 
 class SeenIds:
     late: int

@@ -2,7 +2,7 @@
 from libc.string cimport memcpy, memset
 
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.base.memory cimport Pages, numbers_of
+from mrcore.kernels.base.memory cimport Pages, pack_uint32_array
 from mrcore.kernels.streaming cimport _c
 from mrcore.kernels.values.columns cimport Columns
 
@@ -16,7 +16,7 @@ cdef enum:
 BLOCK = 87_381 * sizeof(_c.mr_seen_id)  # bytes of a block of changes: just below 2 MiB
 
 
-cdef class OlderIds:
+cdef class SpilledIds:
     """A full table of ids that was spilled to a file, with an in-memory Bloom filter."""
 
 
@@ -41,7 +41,7 @@ cdef class SeenIds:
     def __init__(self, ids, int64_t within, size_t memory=0, store=None):
         if within < 1:
             raise ValueError(f"ids must be remembered for at least 1 microsecond, got {within} microseconds")
-        self.by = numbers_of(ids)
+        self.by = pack_uint32_array(ids)
         self.by_count = len(ids)
         self.memory = memory
         self.store = store
@@ -78,12 +78,12 @@ cdef class SeenIds:
 
     def __len__(self):
         """Returns the number of stored ids, some of which may be expired or counted twice."""
-        return self.seen.used + sum([(<OlderIds>older).seen.used for older in self.older])
+        return self.seen.used + sum([(<SpilledIds>older).seen.used for older in self.older])
 
     @property
     def memory_bytes(self):
         """The size of the table and of the spilled tables' Bloom filters, in bytes."""
-        return self.slots.size + sum([(<OlderIds>older).pages.size for older in self.older])
+        return self.slots.size + sum([(<SpilledIds>older).pages.size for older in self.older])
 
     def changes_left(self):
         """Returns the change log's incomplete block: the ids added or given a later time since the last full block."""
@@ -124,7 +124,7 @@ cdef class SeenIds:
             return 0
         # While the table grows, both the old and the new one take memory.
         if self.store is not None and 3 * size * sizeof(_c.mr_seen_id) > self.memory // 2:
-            self.put_away()
+            self.spill_table()
             old = self.seen
         while 4 * (old.used + extra_ids) > 3 * (<uint64_t>1 << self.seen.bits):
             self.seen.bits += 1
@@ -138,13 +138,13 @@ cdef class SeenIds:
         self.slots = slots
         return 0
 
-    cdef int put_away(self) except -1:
+    cdef int spill_table(self) except -1:
         """Spills the table to a file and empties it. A Bloom filter of two bytes per id stays in memory.
 
         Raises:
             BudgetError: the Bloom filters would take more than half of the memory budget.
         """
-        cdef OlderIds older = OlderIds()
+        cdef SpilledIds older = SpilledIds()
         cdef size_t size = sizeof(_c.mr_seen_id) << self.seen.bits
         older.known.blocks = self.seen.used // _c.MR_BLOOM_KEYS + 1
         older.pages = Pages(older.known.blocks * _c.MR_BLOOM_WORDS * sizeof(uint32_t))
@@ -154,7 +154,7 @@ cdef class SeenIds:
                 "as in mr.Local(memory='4GiB'), or --memory"
             )
         older.known.words = <uint32_t *>older.pages.address
-        older.greatest = _c.mr_seen_know(&self.seen, &older.known)
+        older.greatest = _c.mr_seen_fill_bloom(&self.seen, &older.known)
         older.bytes = self.store(<const uint8_t[:size]>self.slots.address)
         older.seen = self.seen
         older.seen.slots = <_c.mr_seen_id *>&older.bytes[0]
@@ -169,7 +169,7 @@ cdef class SeenIds:
 
         The newest table is searched first, because it has an id's latest time.
         """
-        cdef OlderIds older
+        cdef SpilledIds older
         for older in self.older[:]:
             if older.greatest + self.seen.within <= self.past:
                 self.older.remove(older)
@@ -180,7 +180,7 @@ cdef class SeenIds:
 
     cdef size_t take(self, Columns columns, uint32_t *taken, uint64_t *times, uint64_t *watermarks, size_t rows,
                      int64_t watermark) except? 0:
-        """Drops duplicate and late rows, using ``mr_seen_take()``. Returns the number of rows that remain.
+        """Drops duplicate and late rows, using ``mr_seen_deduplicate()``. Returns the number of rows that remain.
 
         Args:
             taken, times, watermarks: each row's index, time and preceding watermark. They are compacted in place.
@@ -196,12 +196,12 @@ cdef class SeenIds:
         if self.older:
             self.fetch(ids, rows)
         with nogil:
-            new_count = _c.mr_seen_take(&self.seen, ids, rows, taken, times, watermarks, &changed, &late)
+            new_count = _c.mr_seen_deduplicate(&self.seen, ids, rows, taken, times, watermarks, &changed, &late)
             if self.is_alone:
                 self.past = watermark
             # Sweep for expired ids once the table is half full.
             if self.seen.used >> (self.seen.bits - 1):
-                _c.mr_seen_forget(&self.seen, self.past, SWEEP_SLOTS_PER_ROW * rows)
+                _c.mr_seen_expire(&self.seen, self.past, SWEEP_SLOTS_PER_ROW * rows)
         self.late += late
         self.repeated += rows - new_count - late
         if self.changes is not None:

@@ -194,7 +194,7 @@ cdef class SessionWriter:
 
     def choose_ranges(self, SortBuffer buffer not None, uint64_t records):
         """Chooses an empty sort buffer's key ranges from the first sessions' keys, for about ``records`` records."""
-        cdef uint64_t *words = buffer.sampled()
+        cdef uint64_t *words = buffer.sample_buffer()
         cdef size_t index
         for index in range(self.writer.sampled):
             words[index] = self.writer.sample[index]
@@ -253,7 +253,7 @@ cdef class SessionWriter:
         """Grows the buffers to the sizes that the C writer requests. Raises MemoryError beyond ``bytes_max``."""
         cdef _c.mr_sessions *sessions = &self.writer.sessions
         needed = max(self.writer.want_key + self.writer.want_out + sessions.want_held * sizeof(_c.mr_session),
-                     self.writer.want_text + sessions.want_shown * sizeof(_c.mr_shown),
+                     self.writer.want_text + sessions.want_shown * sizeof(_c.mr_emitted_window),
                      sessions.want_bytes, sessions.want_open, sessions.want_values)
         if self.memory_bytes + needed > self.bytes_max:
             purpose = "the values of a session" if sessions.want_values else "rows that are far out of time order"
@@ -265,12 +265,12 @@ cdef class SessionWriter:
         self.open.reserve(sessions.want_open)
         self.values.reserve(sessions.want_values)
         self.text.reserve(self.writer.want_text)
-        self.windows.reserve(sessions.want_shown * sizeof(_c.mr_shown))
+        self.windows.reserve(sessions.want_shown * sizeof(_c.mr_emitted_window))
         # The buffers may have moved, so update all pointers and capacities.
         self.writer.text_room = self.text.room
         self.writer.text = self.text.bytes
-        sessions.shown = <_c.mr_shown *>self.windows.bytes
-        sessions.shown_room = self.windows.room // sizeof(_c.mr_shown)
+        sessions.shown = <_c.mr_emitted_window *>self.windows.bytes
+        sessions.shown_room = self.windows.room // sizeof(_c.mr_emitted_window)
         self.writer.key_room = self.key.room
         self.writer.key = self.key.bytes
         self.writer.out_room = self.out.room
@@ -335,7 +335,7 @@ cdef class KeptSessions(SessionWriter):
         """Whether the sort buffer that became full is the one for retained sessions."""
         return self.writer.kept_is_full
 
-    def look(self, int64_t before, int64_t border, *, bint early=False, bint prompt=False):
+    def begin_pass(self, int64_t before, int64_t border, *, bint early=False, bint prompt=False):
         """Begins a pass over all sessions.
 
         Args:

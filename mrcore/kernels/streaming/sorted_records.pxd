@@ -39,18 +39,18 @@ cdef class RecordBuffer:
     cdef uint8_t *begin(self, const uint8_t *key, size_t key_size, size_t value_size) except NULL
 
 
-cdef int refuse_record() except -1
+cdef int raise_corrupt_record() except -1
 
 
 cdef inline const uint8_t *read_record(const uint8_t *cursor, const uint8_t *end, Record *record) except NULL:
     """Decodes a record from a file or another process, with bounds checks. Returns a pointer to its end."""
     cursor = mr_record_decode_bytes(cursor, end, &record.key, &record.key_size, &record.value, &record.value_size)
     if cursor == NULL or record.key_size < WORD:
-        refuse_record()
+        raise_corrupt_record()
     return cursor
 
 
-cdef inline const uint8_t *own_record(const uint8_t *cursor, Record *record) noexcept nogil:
+cdef inline const uint8_t *read_trusted_record(const uint8_t *cursor, Record *record) noexcept nogil:
     """Decodes a record that this process wrote to memory, without bounds checks. Returns a pointer to its end."""
     cdef uint64_t size = cursor[0]
     record.key = cursor + 1 if size < 0x80 else mr_varint_get(cursor, cursor + VARINT_MAX, &size)

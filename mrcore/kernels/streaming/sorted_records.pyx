@@ -10,7 +10,7 @@ from libc.string cimport memcpy, memset
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base._c cimport uint32_t
-from mrcore.kernels.base.memory cimport room_for
+from mrcore.kernels.base.memory cimport reserve_scratch
 from mrcore.kernels.shuffle._c cimport mr_varint_put
 
 cdef enum:
@@ -19,7 +19,7 @@ cdef enum:
     PARTS_MAX = 256
 
 
-cdef int refuse_record() except -1:
+cdef int raise_corrupt_record() except -1:
     raise CorruptionError("a record of keyed state does not parse")
 
 
@@ -30,8 +30,8 @@ cdef inline bint is_before(const Entry *a, const Entry *b) noexcept nogil:
     cdef Record first, second
     if a.word != b.word:
         return a.word < b.word
-    own_record(a.record, &first)
-    own_record(b.record, &second)
+    read_trusted_record(a.record, &first)
+    read_trusted_record(b.record, &second)
     return compare(first.key, first.key_size, second.key, second.key_size) < 0
 
 
@@ -45,7 +45,7 @@ cdef bint load_words(Entry *entries, size_t count, size_t depth) noexcept nogil:
     cdef bint has_bytes = False
     cdef size_t index
     for index in range(count):
-        own_record(entries[index].record, &record)
+        read_trusted_record(entries[index].record, &record)
         memset(padded, 0, WORD)
         if record.key_size > depth:
             memcpy(padded, record.key + depth, min(<size_t>WORD, record.key_size - depth))
@@ -152,7 +152,7 @@ cdef class Entries:
         cdef Record parsed
         if (self.count + 1) * sizeof(Entry) > self.memory.size:
             raise IndexError("cannot add more records than the count that Entries was created with")
-        own_record(record, &parsed)
+        read_trusted_record(record, &parsed)
         self.entries[self.count] = Entry(get_word(parsed.key), record)
         self.count += 1
         return 0
@@ -172,12 +172,12 @@ cdef class Entries:
             stop = index
             size = 0
             while stop < self.count and size < block_size:
-                size += own_record(self.entries[stop].record, &record) - self.entries[stop].record
+                size += read_trusted_record(self.entries[stop].record, &record) - self.entries[stop].record
                 stop += 1
             block = PyBytes_FromStringAndSize(NULL, size)
             out = <uint8_t *>PyBytes_AS_STRING(block)
             while index < stop:
-                size = own_record(self.entries[index].record, &record) - self.entries[index].record
+                size = read_trusted_record(self.entries[index].record, &record) - self.entries[index].record
                 memcpy(out, self.entries[index].record, size)
                 out += size
                 index += 1
@@ -202,7 +202,7 @@ cdef class RecordBuffer:
 
     cdef uint8_t *begin(self, const uint8_t *key, size_t key_size, size_t value_size) except NULL:
         """Adds a record, and returns where the caller must write its value."""
-        cdef uint8_t *out = room_for(self.records, key_size + value_size + 2 * VARINT_MAX)
+        cdef uint8_t *out = reserve_scratch(self.records, key_size + value_size + 2 * VARINT_MAX)
         out = mr_varint_put(out, key_size)
         memcpy(out, key, key_size)
         out = mr_varint_put(out + key_size, value_size)
@@ -226,7 +226,7 @@ cdef class RecordBuffer:
         cdef Record record
         for _ in range(self.count):
             entries.add(cursor)
-            cursor = own_record(cursor, &record)
+            cursor = read_trusted_record(cursor, &record)
         blocks = list(entries.blocks(block_size))
         self.records.used = 0
         self.count = 0

@@ -16,7 +16,7 @@ from libc.string cimport memcmp, memcpy, memset
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t, mr_string, uint8_t, uint32_t, uint64_t
-from mrcore.kernels.base.memory cimport Scratch, room_for
+from mrcore.kernels.base.memory cimport Scratch, reserve_scratch
 from mrcore.kernels.shuffle._c cimport mr_varint_get, mr_varint_put
 from mrcore.kernels.streaming.event_records cimport (
     LATE_VERSION, OUTPUT_BYTES, PARTNER_CHECK, ROW, Event, OutputRows, add_time, read_event,
@@ -24,7 +24,7 @@ from mrcore.kernels.streaming.event_records cimport (
 from mrcore.kernels.streaming.hashed_runs cimport HashedRun
 from mrcore.kernels.streaming.keyed_table cimport KeyedTable
 from mrcore.kernels.streaming.sorted_records cimport (
-    VARINT_MAX, WORD, Entries, Entry, Record, get_time, get_word, own_record, put_time, put_word, read_record,
+    VARINT_MAX, WORD, Entries, Entry, Record, get_time, get_word, read_trusted_record, put_time, put_word, read_record,
 )
 
 cdef enum:
@@ -77,7 +77,7 @@ cdef class Slice:
 
     def __init__(self, uint64_t first_number, int64_t first_time):
         self.entries = Scratch()
-        room_for(self.entries, ALIGNMENT)
+        reserve_scratch(self.entries, ALIGNMENT)
         # Skip offset 0, which means "no entry".
         self.entries.used = ALIGNMENT
         self.saved = ALIGNMENT
@@ -97,7 +97,7 @@ cdef class Slice:
     cdef int resize(self, size_t count) except -1:
         """Rehashes the keys into ``count`` slots, which must be a power of two."""
         cdef Scratch memory = Scratch()
-        cdef Slot *slots = <Slot *>room_for(memory, count * sizeof(Slot))
+        cdef Slot *slots = <Slot *>reserve_scratch(memory, count * sizeof(Slot))
         cdef size_t index, target
         memset(slots, 0, count * sizeof(Slot))
         for index in range(self.slot_count):
@@ -117,7 +117,7 @@ cdef class Slice:
         cdef Record record
         while self.slots[index].last:
             if self.slots[index].hash == event.hash >> 32:
-                own_record(<const uint8_t *>(self.entry(self.slots[index].last) + 1), &record)
+                read_trusted_record(<const uint8_t *>(self.entry(self.slots[index].last) + 1), &record)
                 if (
                     record.key_size == event.key_size + 3 * WORD
                     and not memcmp(record.key + WORD, event.key, event.key_size)
@@ -132,7 +132,7 @@ cdef class Slice:
         cdef size_t length_size = mr_varint_put(length, event.order_size) - &length[0]
         cdef size_t value_size = length_size + event.order_size + event.row_size
         cdef uint32_t offset = <uint32_t>(self.entries.used // ALIGNMENT)
-        cdef uint8_t *out = room_for(self.entries,
+        cdef uint8_t *out = reserve_scratch(self.entries,
                                      2 * ALIGNMENT + 2 * VARINT_MAX + 3 * WORD + event.key_size + value_size)
         cdef Slot *slot
         # Write the entry: a null link, the record key (hash, key, time, number), and the value (order, row).
@@ -274,7 +274,7 @@ cdef class KeptRows:
         for part in slices:
             while part.saved < part.entries.used:
                 start = part.entries.bytes + part.saved + sizeof(uint32_t)
-                end = own_record(start, &record)
+                end = read_trusted_record(start, &record)
                 if get_time(record.key + record.key_size - 2 * WORD) >= self.expired:
                     entries.add(start)
                     size += end - start
@@ -357,7 +357,7 @@ cdef class KeptRows:
         # The runs are exhausted. Walk the key's list in each slice that may have rows in the time range.
         while True:
             while self.offset:
-                own_record(<const uint8_t *>(self.slice.entry(self.offset) + 1), &record)
+                read_trusted_record(<const uint8_t *>(self.slice.entry(self.offset) + 1), &record)
                 read_retained_row(&record, candidate)
                 self.offset = self.slice.entry(self.offset)[0]
                 if get_time(candidate.time) > self.high:
@@ -380,7 +380,7 @@ cdef class KeptRows:
         cdef int64_t expired = add_time(self.event.time, -self.keep)
         cdef Record record
         while slot.first:
-            own_record(<const uint8_t *>(self.slice.entry(slot.first) + 1), &record)
+            read_trusted_record(<const uint8_t *>(self.slice.entry(slot.first) + 1), &record)
             if get_time(record.key + record.key_size - 2 * WORD) >= expired:
                 return
             slot.first = self.slice.entry(slot.first)[0]
@@ -417,7 +417,7 @@ cdef class KeptRows:
                 and stored_rows.last_time >= self.low
                 and stored_rows.run.may_have(self.event.hash)
             ):
-                search_key = room_for(self.search_key, size + WORD)
+                search_key = reserve_scratch(self.search_key, size + WORD)
                 memcpy(put_word(search_key, self.event.hash), self.event.key, self.event.key_size)
                 put_time(search_key + size, self.low)
                 self.run = stored_rows.run
@@ -512,7 +512,7 @@ cdef class IntervalJoin:
             return self.left.add(event, self.right) if is_left else self.right.add(event, self.left)
         self.record_sort_key()
         # Pairs with equal times are ordered by their left rows, then by the time and the order of their right rows.
-        order = room_for(self.order, WORD + event.order_size + candidate.order.size)
+        order = reserve_scratch(self.order, WORD + event.order_size + candidate.order.size)
         if is_left:
             memcpy(order, candidate.time, WORD)
             memcpy(order + WORD, candidate.order.at, candidate.order.size)
@@ -603,7 +603,7 @@ cdef class AsofJoin:
             self.table.find(event.hash, event.key, event.key_size, &current)
             if current.size and get_time(current.at) > event.time:
                 return 0
-        cdef uint8_t *value = room_for(self.value, WORD + 1 + event.row_size)
+        cdef uint8_t *value = reserve_scratch(self.value, WORD + 1 + event.row_size)
         put_time(value, event.time)[0] = 0  # the number of timers
         memcpy(value + WORD + 1, event.row, event.row_size)
         return self.table.store(event.hash, event.key, event.key_size, value, WORD + 1 + event.row_size)

@@ -119,7 +119,7 @@ cdef class Clock:
         return self.results
 
 
-cdef class Numbers:
+cdef class RowNumberer:
     """Appends each row's sequence number as an int column, which determines the first and last value of a group.
 
     Args:
@@ -160,7 +160,7 @@ cdef extern from "streaming/mr_overlaps.h" nogil:
         size_t stride
         int only_last
     size_t mr_overlaps_run(const _c.mr_days *, const mr_overlaps *, const uint64_t *, const uint64_t *, size_t,
-                           _c.mr_windows_at *, uint32_t *, uint64_t *, uint64_t *)
+                           _c.mr_windows_cursor *, uint32_t *, uint64_t *, uint64_t *)
 
 
 cdef class _Days:
@@ -176,7 +176,7 @@ cdef class _Days:
         self.loaded.grace = grace
         self.overlaps = mr_overlaps(table.span, table.stride, only_last)
 
-    cdef size_t run(self, const uint64_t *times, const uint64_t *watermarks, size_t rows, _c.mr_windows_at *at,
+    cdef size_t run(self, const uint64_t *times, const uint64_t *watermarks, size_t rows, _c.mr_windows_cursor *at,
                     uint32_t *taken, uint64_t *starts, uint64_t *ends) noexcept nogil:
         """Writes each row's index and window bounds to the three arrays, and returns the number of results.
 
@@ -252,7 +252,7 @@ cdef class Windows:
         cdef uint32_t *selection = <uint32_t *>self.taken.address
         cdef size_t column_count = len(self.others)
         cdef size_t row_count
-        cdef _c.mr_windows_at cursor
+        cdef _c.mr_windows_cursor cursor
         cdef mr_column *start = &self.made.column[column_count]
         cdef mr_column *end = &self.made.column[column_count + 1]
         if columns.types != self.types:
@@ -345,7 +345,7 @@ cdef class LateForDays:
         cdef size_t accepted_count = 0
         cdef size_t next_accepted = 0
         cdef size_t late_count = 0
-        cdef _c.mr_windows_at cursor
+        cdef _c.mr_windows_cursor cursor
         if columns.types != self.types:
             raise ValueError(f"expected columns of types {self.types}, got {columns.types}")
         memset(&cursor, 0, sizeof(cursor))
@@ -368,7 +368,7 @@ cdef class LateForDays:
         return self.results
 
 
-cdef class Places:
+cdef class PaneAssigner:
     """Splits the rows from a :class:`Clock` by pane, a time slice of windows (``csrc/streaming/mr_places.h``).
 
     Args:
@@ -422,17 +422,18 @@ cdef class Places:
         if not columns.rows:
             return
         with nogil:
-            _c.mr_places_run(&self.windows, self.pane, columns.column[self.time].numbers,
+            _c.mr_places_group_by_pane(&self.windows, self.pane, columns.column[self.time].numbers,
                              columns.column[self.watermark].numbers, columns.rows, <uint32_t *>self.taken.address,
                              &panes)
-        for age in range(_c.MR_PLACES):
+        for age in range(_c.MR_BATCH_PANES_MAX):
             if panes.rows[age]:
                 select_rows(columns, self.kept, selection + offset, panes.rows[age], panes.rows[age] == columns.rows,
                             self.made, self.results)
                 yield panes.last - <int64_t>age * self.pane, self.results
                 offset += panes.rows[age]
-        if panes.rows[_c.MR_PLACES]:
-            select_rows(columns, self.all, selection + offset, panes.rows[_c.MR_PLACES], offset == 0, self.whole,
+        if panes.rows[_c.MR_BATCH_PANES_MAX]:
+            select_rows(columns, self.all, selection + offset, panes.rows[_c.MR_BATCH_PANES_MAX], offset == 0,
+                        self.whole,
                         self.others)
             yield None, self.others
 

@@ -26,12 +26,12 @@ cdef extern from "values/mr_value.h" nogil:
     int64_t mr_date_days(mr_date date)
     int64_t mr_time_day(int64_t us)
     size_t mr_decimal_format(int64_t units, unsigned scale, uint8_t *out)
-    int mr_type_is_counted(mr_type type)
+    int mr_type_is_int_backed(mr_type type)
     mr_status mr_value_parse(mr_type type, mr_string text, int64_t *value)
     ctypedef enum mr_time_kind:
         MR_TIME_TIMESTAMP
     mr_status mr_time_parse(const uint8_t *at, size_t len, const char *format, mr_time_kind kind, int64_t *value)
-    mr_status mr_time_parse_spelled(const uint8_t *at, size_t len, char first, mr_time_kind kind, int64_t *value)
+    mr_status mr_time_parse_common(const uint8_t *at, size_t len, char first, mr_time_kind kind, int64_t *value)
 
 cdef extern from "values/mr_ordered.h" nogil:
     const int MR_ORDERED_NULL

@@ -14,7 +14,7 @@ import struct
 from decimal import Decimal
 from typing import Any
 
-from mrcore.kernels.values.cell_types import JSON_TEXT, TICKS_A_SECOND, is_nested, layout_in, logical_type, scale_of
+from mrcore.kernels.values.cell_types import JSON_TEXT, TICKS_PER_SECOND, is_nested, layout_in, logical_type, scale_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -71,7 +71,7 @@ def leaf_decoder(layout: Layout) -> Decoder | None:
         return lambda leaf: Decimal(f"{int.from_bytes(leaf, 'little', signed=True)}E{-layout.scale}")
     if layout.kind not in ("time", "duration") and not layout.zone:
         return None
-    ticks = TICKS_A_SECOND[layout.unit]
+    ticks = TICKS_PER_SECOND[layout.unit]
 
     def duration(leaf: bytes) -> datetime.timedelta:
         return _MICROSECOND * (int.from_bytes(leaf, "little", signed=True) * 10**6 // ticks)
@@ -173,7 +173,7 @@ def _leaf_encoder(layout: Layout) -> Encoder:
         return number.to_bytes(layout.width, "little", signed=layout.kind != "uint")
 
     def of_duration(duration: datetime.timedelta) -> bytes:
-        return of_int(duration // _MICROSECOND * TICKS_A_SECOND[layout.unit] // 10**6)
+        return of_int(duration // _MICROSECOND * TICKS_PER_SECOND[layout.unit] // 10**6)
 
     def of_timestamp(time: datetime.datetime) -> bytes:
         return of_duration(time - (_EPOCH if time.tzinfo is None else _EPOCH.replace(tzinfo=datetime.UTC)))

@@ -22,7 +22,7 @@ KINDS = (  # indexed by their number in mr_cell.h
     "null", "bool", "int", "uint", "float", "string", "binary", "date", "timestamp", "decimal", "uuid", "opaque",
     "list", "struct", "pair",
 )  # fmt: skip
-TICKS_A_SECOND = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
+TICKS_PER_SECOND = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
 _WIDE = ":cell"
 
 

@@ -130,7 +130,7 @@ cdef class CellCodec:
         node.children = len(layout.children)
         node.scale = layout.scale
         node.is_zoned = bool(layout.zone)
-        node.ticks = cell_types.TICKS_A_SECOND.get(layout.unit) or (DAY_MS if layout.width == 8 else 1)
+        node.ticks = cell_types.TICKS_PER_SECOND.get(layout.unit) or (DAY_MS if layout.width == 8 else 1)
         node.key = mr_string(<const uint8_t *><const char *>key, len(key))
         for index, child in enumerate(layout.children):
             self.add(child, layout.names[index] if layout.names else "")

@@ -22,7 +22,7 @@ cdef class TextReader:
     cdef readonly object fault, fault_column
     cdef int open(self, const uint8_t[::1] data, size_t at) except -1
     cdef int check(self, size_t size) except -1
-    cdef int say(self, size_t next, str fault, size_t at, uint32_t column, size_t end) except -1
+    cdef int set_outcome(self, size_t next, str fault, size_t at, uint32_t column, size_t end) except -1
 
 
 cdef object decoder_at(Columns columns, uint32_t column)

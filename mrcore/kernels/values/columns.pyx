@@ -256,7 +256,7 @@ cdef class TextReader:
         self.data = data
         self.spare.reserve(data.shape[0])
         self.columns.owner = (data.base, self.spare)
-        return self.say(at, "", 0, WHOLE_ROW, 0)
+        return self.set_outcome(at, "", 0, WHOLE_ROW, 0)
 
     cdef int check(self, size_t size) except -1:
         """Raises ValueError if ``size`` exceeds the size of the current text."""
@@ -264,7 +264,7 @@ cdef class TextReader:
             raise ValueError(f"cannot read {size} bytes of {self.data.shape[0]}: the text is too short")
         return 0
 
-    cdef int say(self, size_t next, str fault, size_t at, uint32_t column, size_t end) except -1:
+    cdef int set_outcome(self, size_t next, str fault, size_t at, uint32_t column, size_t end) except -1:
         """Records the outcome of a read: the next row's offset, and the kind and location of any parse error."""
         self.next = next
         self.fault = fault

@@ -131,7 +131,7 @@ def read_value(str kind not None, bytes text not None):
     cdef mr_string string = mr_string(<const uint8_t *><const char *>text, len(text))
     if type_id == _c.MR_TYPE_BINARY:
         return text
-    if not _c.mr_type_is_counted(<mr_type>type_id):
+    if not _c.mr_type_is_int_backed(<mr_type>type_id):
         raise ValueError(f"read_value() does not support the type {kind}")
     if _c.mr_value_parse(<mr_type>type_id, string, &value):
         raise ValueError(f"not a valid {kind}: {text.decode(errors='replace')!r}")
@@ -150,7 +150,7 @@ def read_time(str kind not None, bytes text not None, bytes form not None):
     if form:
         if _c.mr_time_parse(data, len(text), form, time_kind, &value):
             return None
-    elif _c.mr_time_parse_spelled(data, len(text), 0, time_kind, &value):
+    elif _c.mr_time_parse_common(data, len(text), 0, time_kind, &value):
         return None
     return object_of(_c.MR_TYPE_TIMESTAMP if kind == "timestamp" else _c.MR_TYPE_DATE, value)
 

@@ -69,8 +69,8 @@ def operators_of(graph: StageGraph, index: int, phase: str = "", *, combines: bo
     unkeyed = [(source.read, *source.operators[: -1 if source.key else None]) for source in sources]
     distinct = dict.fromkeys([tuple(filter(None, _methods(operators))) for operators in unkeyed])
     map_names = [name for names in distinct for name in names]
-    shuffle = _of_shuffle(stage)
-    emit = _of_emit(stage, is_end=index in graph.ends)
+    shuffle = _shuffle_method(stage)
+    emit = _output_methods(stage, is_end=index in graph.ends)
     reduce_names = [shuffle, *_methods(stage.after), *emit]
     if phase == "scan":
         names = map_names[:1]
@@ -96,7 +96,7 @@ def _methods(operators: Iterable[Operator]) -> list[str]:
     return [name for operator in operators for name in operator.method.split(", ")]
 
 
-def _of_shuffle(stage: Stage) -> str:
+def _shuffle_method(stage: Stage) -> str:
     """Returns the API method name of a stage's shuffle, or "" if it has none.
 
     A sort or join is named by its key or merge operator, because its reducer only groups records by key.
@@ -105,7 +105,7 @@ def _of_shuffle(stage: Stage) -> str:
     return "" if operator is None else operator.method
 
 
-def _of_emit(stage: Stage, *, is_end: bool) -> list[str]:
+def _output_methods(stage: Stage, *, is_end: bool) -> list[str]:
     """Returns the API method names that describe a stage's output. Some entries may be empty."""
     emit = stage.emit
     lines = stage.lines

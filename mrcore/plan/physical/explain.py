@@ -93,16 +93,18 @@ def show_source(
         elif is_translated and operator.describe():
             texts.append(f"{operator.describe()} [translated]")
         else:
-            texts.append(marked(operator.describe(), position >= native_count or isinstance(operator, MapRowBatches)))
-    return joined([*texts, combiner])
+            texts.append(
+                with_python_mark(operator.describe(), position >= native_count or isinstance(operator, MapRowBatches))
+            )
+    return join_operator_texts([*texts, combiner])
 
 
-def marked(text: str, in_python: bool) -> str:
+def with_python_mark(text: str, in_python: bool) -> str:
     """Returns the text of an operator, with a mark if it runs in Python."""
     return text + IN_PYTHON if text and in_python else text
 
 
-def joined(texts: Iterable[str]) -> str:
+def join_operator_texts(texts: Iterable[str]) -> str:
     """Joins the non-empty descriptions of consecutive operators into one line."""
     return " ▸ ".join(filter(None, texts))
 

@@ -25,7 +25,15 @@ from mrcore.engine.operators.row_conversions import (
     EncodeRows,
     RestoreOtherKeys,
 )
-from mrcore.engine.operators.row_spec import Explode, Lookup, Select, Where, columns_after, take_step, with_last_named
+from mrcore.engine.operators.row_spec import (
+    Explode,
+    Lookup,
+    Select,
+    Where,
+    columns_after,
+    apply_to_schema,
+    with_last_named,
+)
 from mrcore.formats.arrow.arrow_types import LIST_OF, TEXT, is_text_in_output
 from mrcore.formats.row_form import Column, Columnar, JsonLines, is_native_type, logical_column
 from mrcore.kernels.values.cell_types import is_cell
@@ -121,7 +129,7 @@ def native_prefix(operators: Sequence[Operator], columns: Columns) -> NativeStep
         if step is None or not all(name in schema for name in step.columns_read or ()):
             break  # an unknown name is a nested field, which only Python can look up
         steps.append(step)
-        take_step(schema, step)
+        apply_to_schema(schema, step)
     return NativeSteps(tuple(steps), tuple(schema.values()))
 
 
@@ -270,7 +278,7 @@ def _typed_names(columns: Columns) -> list[tuple[str, str]]:
 @_cached
 def native_reduce(stage: Stage) -> tuple[RowMerging, RowWriting] | None:
     """Returns the kernel arguments that merge and write a stage's shuffled rows, or None if that needs Python."""
-    if (merged := _merged(stage)) is None:
+    if (merged := _native_merge(stage)) is None:
         return None
     merging, columns = merged
     writing = _writing(stage.after[1:], columns, stage.emit)  # after[0] is the merge itself
@@ -279,12 +287,12 @@ def native_reduce(stage: Stage) -> tuple[RowMerging, RowWriting] | None:
 
 def reduced_columns(stage: Stage) -> Columns:
     """Returns the output columns of a stage's reduce tasks; empty if the kernels cannot run their operators."""
-    merged = _merged(stage)
+    merged = _native_merge(stage)
     native = None if merged is None else native_steps(stage.after[1:], merged[1])
     return () if native is None else native.columns
 
 
-def _merged(stage: Stage) -> tuple[RowMerging, Columns] | None:
+def _native_merge(stage: Stage) -> tuple[RowMerging, Columns] | None:
     """Returns the native form of a stage's join, sort or top-N, and its output columns; None if there is none."""
     if stage.merge is None:
         return None

@@ -15,7 +15,7 @@ from mrcore.engine.spec import Span
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.codecs.compressed import HEAD_BYTES, UNICODE
 from mrcore.formats.discovery.content import check_rows_are_text, packing_of_rows
-from mrcore.formats.discovery.inputs import EXPANSION, LOOK_BYTES, RECODED, STREAM, Input, find_inputs
+from mrcore.formats.discovery.inputs import EXPANSION, SNIFF_FILE_BYTES_MIN, RECODED, STREAM, Input, find_inputs
 from mrcore.formats.discovery.paths import Operands, messages_of, options_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet, file_format
 from mrcore.plan.physical.scan_conditions import conditions_on
@@ -86,7 +86,7 @@ class Splits(NamedTuple):
 
 def python_split(input_bytes: int) -> int:
     """Returns the bytes of a fixed split that Python functions read: an eighth of the input, from 1 MiB to 64 MiB."""
-    return min(PYTHON_SPLIT_MAX, max(PYTHON_SPLIT_MIN, -(-input_bytes // config.SPLITS_AIM)))
+    return min(PYTHON_SPLIT_MAX, max(PYTHON_SPLIT_MIN, -(-input_bytes // config.TARGET_SPLIT_COUNT)))
 
 
 def equal_count(input_bytes: int, slots: int, *, is_native: bool, is_grouped: bool = False) -> int:
@@ -144,7 +144,8 @@ def find_source(
         return splits_of(ranges.inputs_of(messages, files.cut), files, where=())
     if isinstance(files, RawDocuments):
         return splits_of(find_inputs(files.paths, raw=files.raw), files, where=())
-    has_small_splits = options.split is not None and options.split < LOOK_BYTES  # then even small files may be split
+    # Then even small files may be split.
+    has_small_splits = options.split is not None and options.split < SNIFF_FILE_BYTES_MIN
     logs = _files_of(files.cut) if files.cut else []
     states = {path: state for log in logs for path, state in log.items()}
     encoding = files.encoding if isinstance(files, Text) and files.form is None else None
@@ -164,7 +165,7 @@ def find_source(
     if states:
         inputs = [_up_to(source, states[source.path]) for source in inputs]
     if files.form is not None or _is_recoded(files):
-        inputs = [_looked_at(source) if source.size is None else source for source in inputs]
+        inputs = [_with_estimated_size(source) if source.size is None else source for source in inputs]
         if _is_recoded(files):
             inputs = [source if source.packing else source._replace(packing=RECODED) for source in inputs]
     if snapshots is not None and not states and not isinstance(files.form, Columnar):
@@ -362,7 +363,7 @@ def _up_to(source: Input, state: FileState) -> Input:
     return source._replace(size=state.size, state=state)
 
 
-def _looked_at(source: Input) -> Input:
+def _with_estimated_size(source: Input) -> Input:
     """Returns a piped input with a size: the exact size if it ends within the look-ahead, else ``STREAM_BYTES``."""
-    stream = streams.looked_at(source.path, LOOK_BYTES)
+    stream = streams.get_or_peek_pipe(source.path, SNIFF_FILE_BYTES_MIN)
     return source._replace(size=len(stream.head) if stream.is_whole else STREAM_BYTES, packing=STREAM)

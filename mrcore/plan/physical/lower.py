@@ -41,7 +41,7 @@ from mrcore.plan import nodes
 from mrcore.plan.nodes import Node, walk
 from mrcore.plan.ordering import SHUFFLES, Required, required_of_inputs, required_orders
 from mrcore.plan.physical.operator_choice import operator_for, operator_of
-from mrcore.plan.physical.orders import below_clocks, part_orders
+from mrcore.plan.physical.orders import below_clocks, separate_shuffle_consumers
 from mrcore.plan.physical.outputs import ElementParts, Elements, Lines, Number, RowSlice, Top
 from mrcore.plan.physical.scans import MaterializedRows, Objects, OrderedOutput, Output, Rows, RowsInParts, Text
 from mrcore.plan.physical.stages import Exchange, Source, Stage, StageGraph
@@ -125,7 +125,7 @@ def lower(plan: Node, *, native: bool = True) -> StageGraph:
         plan: as :func:`mrcore.plan.rewrite.rewrite` returns it.
         native: if False, no stage is fused, and no join is a broadcast hash join.
     """
-    graph = _Lowering(part_orders(share(choose_tiers(plan, native=native)))).run()
+    graph = _Lowering(separate_shuffle_consumers(share(choose_tiers(plan, native=native)))).run()
     has_aggregations = any(map(aggregation_of, graph.stages))
     if has_aggregations:
         from mrcore.stages.aggregate.session_stages import find_sessions
@@ -136,9 +136,9 @@ def lower(plan: Node, *, native: bool = True) -> StageGraph:
 
         graph = share_shuffles(graph)
     if has_aggregations and len(graph.stages) > 1:
-        from mrcore.stages.aggregate.grouped_stages import group_where_made
+        from mrcore.stages.aggregate.grouped_stages import push_down_aggregations
 
-        graph = group_where_made(graph)
+        graph = push_down_aggregations(graph)
     return graph
 
 
@@ -200,7 +200,7 @@ class _Lowering:
         for node in self._nodes:
             stage = self._lower(node, [self._input(below, node) for below in node.inputs])
             if self._consumers[node.digest] > 1 and not self._is_computed_again(node, stage):
-                ordered = self._required[node.digest] is Required.LOGICAL or self._takes_in_order(node)
+                ordered = self._required[node.digest] is Required.LOGICAL or self._needs_ordered_input(node)
                 stage = self._close(stage, ordered=ordered)
             self._open[node.digest] = stage
         verify = any(isinstance(node, nodes.Verify) for node in self._nodes)
@@ -212,7 +212,7 @@ class _Lowering:
             return Stage((source,))
         if isinstance(node, nodes.Cached):
             return self._cached(node)
-        ordered = self._takes_in_order(node)
+        ordered = self._needs_ordered_input(node)
         if isinstance(node, nodes.Union):
             return self._union(node, inputs, ordered=ordered)
         if isinstance(node, nodes.Join):
@@ -259,7 +259,7 @@ class _Lowering:
         assert operator is not None, node
         if isinstance(operator, PythonFunction) and operator.kind in (MAP_PARTITIONS, "map_record"):
             return self._task_function(node, operator, stage, ordered=ordered)
-        return _then(stage, operator)
+        return _append_operators(stage, operator)
 
     # ---- nodes with several consumers
 
@@ -290,13 +290,13 @@ class _Lowering:
         stage = self._open[node.digest]
         if not _is_fused(stage) or is_native(consumer) or _is_written_by_kernel(consumer):
             return stage
-        ordered = self._takes_in_order(consumer)
+        ordered = self._needs_ordered_input(consumer)
         reader_key = node.digest, ordered, consumer.parts if isinstance(consumer, nodes.InParts) else None
         if reader_key not in self._readers:
             self._readers[reader_key] = self._close_fused(stage, ordered=ordered)
         return self._readers[reader_key]
 
-    def _takes_in_order(self, node: Node) -> bool:
+    def _needs_ordered_input(self, node: Node) -> bool:
         """Whether a node needs any of its inputs in logical order."""
         return Required.LOGICAL in required_of_inputs(node, self._required[node.digest])
 
@@ -311,7 +311,7 @@ class _Lowering:
             ordered, kept, cell: as in :class:`Stage`.
         """
         emit = emit or Elements()
-        if not _takes_cells_of_groups(stage, emit):
+        if not _can_write_groups(stage, emit):
             stage = self._close_fused(stage, ordered=ordered)
         exchange = stage.exchange
         if isinstance(stage.emit, Top):
@@ -395,7 +395,7 @@ class _Lowering:
             return Stage((Source(msgspec.structs.replace(stage.sources[0].read, columns=columns)),))
         if not kept and not partition_by and (fused := _with_native_times(stage, columns)) is not stage:
             return self._close_as_rows(fused, columns)
-        stage = _then(stage, selection_of(columns))
+        stage = _append_operators(stage, selection_of(columns))
         return self._close_as_rows(stage, columns, ordered=ordered, kept=kept, cell=cell, partition_by=partition_by)
 
     # ---- nodes without a shuffle
@@ -486,18 +486,18 @@ class _Lowering:
         """Lowers a limit. Rows are written to column files, unless Python has to merge them after a shuffle."""
         columns = node.columns or _sorted_columns(stage)
         if columns and stage.exchange is not None and aggregation_of(stage) is None:
-            columns = columns if _is_reduced_natively(_then(stage, selection_of(columns)), columns) else ()
+            columns = columns if _is_reduced_natively(_append_operators(stage, selection_of(columns)), columns) else ()
         if not columns:
             return self._close(stage, Elements(node.limit), ordered=True)
         if node.limit > ONE_TASK_ROWS_MAX:
             return self._slice(nodes.Slice(node.input, 0, min(node.limit, 1 << 62), columns=columns), stage)
-        stage = _then(self._close_fused(stage, ordered=True), selection_of(columns))
+        stage = _append_operators(self._close_fused(stage, ordered=True), selection_of(columns))
         return self._close_as_rows(stage, columns, ordered=True, limit=node.limit)
 
     def _slice(self, node: nodes.Slice, stage: Stage) -> Stage:
         """Lowers a slice: the stage writes its rows in order, and the driver selects the range from the files."""
         columns = tuple([Column(column.name, column.type) for column in node.columns])
-        stage = _then(self._close_fused(stage, ordered=True), selection_of(columns))
+        stage = _append_operators(self._close_fused(stage, ordered=True), selection_of(columns))
         limit = node.rows_read
         if stage.exchange is not None and limit is not None:
             limit = limit if limit <= ONE_TASK_ROWS_MAX and _is_reduced_natively(stage, columns) else None
@@ -563,7 +563,7 @@ class _Lowering:
 
         if needs_own_stage(function, stage, ordered=ordered):
             stage = self._in_order(stage, _sorted_columns(stage)) if ordered else self._close(stage, ordered=False)
-        stage = _then(stage, function)
+        stage = _append_operators(stage, function)
         if function.kind == MAP_PARTITIONS and ordered and stage.exchange is None and has_chosen_partitions(node):
             return self._close(stage, ordered=False)  # an ordered stage would read the shared partitions merged
         return stage
@@ -629,7 +629,7 @@ class _Lowering:
     def _shuffle(self, node: Node, stage: Stage) -> Stage:
         """Lowers a node that needs a shuffle. A stage has only one, so any earlier shuffle is closed first."""
         if isinstance(node, nodes.GroupBy):
-            return _aggregated(node, self._before_aggregation(node, stage))
+            return _aggregation_stage(node, self._before_aggregation(node, stage))
         if isinstance(node, nodes.Sort):
             assert _is_fused(stage)
             return msgspec.structs.replace(stage, emit=Top(node.limit))
@@ -664,7 +664,7 @@ class _Lowering:
         used_names = columns_used(node.by, node.aggregates)
         columns = tuple([Column(column.name, column.type) for column in node.columns if column.name in used_names])
         if not columns:  # the rows are only counted, but a column file needs a column
-            stage = _then(self._close_fused(stage, ordered=False), Select(((_PLACEHOLDER.name, Lit(1)),)))
+            stage = _append_operators(self._close_fused(stage, ordered=False), Select(((_PLACEHOLDER.name, Lit(1)),)))
             columns = (_PLACEHOLDER,)
         return self._materialize(stage, columns).sources[0]
 
@@ -680,7 +680,7 @@ def _aggregated_columns(stage: Stage) -> Columns:
     return () if aggregation is None else aggregation.results
 
 
-def _then(stage: Stage, *operators: Operator) -> Stage:
+def _append_operators(stage: Stage, *operators: Operator) -> Stage:
     """Returns the stage with operators appended: after its reducer if it has a shuffle, otherwise to each source."""
     if stage.exchange is not None:
         return msgspec.structs.replace(stage, after=(*stage.after, *operators))
@@ -699,8 +699,8 @@ def _encoded(stage: Stage, lines: Lines) -> Stage:
     from mrcore.engine.operators.row_conversions import DivideIntoFolders, EncodeRows
 
     if lines.folders:
-        stage = _then(stage, DivideIntoFolders(tuple([column.name for column in lines.folders])))
-    return _then(stage, EncodeRows(lines.format, lines.columns))
+        stage = _append_operators(stage, DivideIntoFolders(tuple([column.name for column in lines.folders])))
+    return _append_operators(stage, EncodeRows(lines.format, lines.columns))
 
 
 def _reducer_of(node: nodes.Group | nodes.Repartition) -> StageKind | GroupPairs:
@@ -725,7 +725,7 @@ def _reducer_of(node: nodes.Group | nodes.Repartition) -> StageKind | GroupPairs
     return GroupPairs(aggregate, combine, wrap(node.reduce), setup, teardown, combines=node.early, order=order)
 
 
-def _aggregated(node: nodes.GroupBy, source: Source) -> Stage:
+def _aggregation_stage(node: nodes.GroupBy, source: Source) -> Stage:
     """Returns the stage that aggregates a source, pruned to the columns and steps that the aggregation needs."""
     from mrcore.plan.physical.bucket_steps import with_buckets
     from mrcore.stages.aggregate.plan import HashAggregate
@@ -759,7 +759,7 @@ def _with_projection(stage: Stage, node: nodes.Select) -> Stage | None:
     return msgspec.structs.replace(stage, reducer=msgspec.structs.replace(reducer, projections=projections))
 
 
-def _takes_cells_of_groups(stage: Stage, emit: Emit) -> bool:
+def _can_write_groups(stage: Stage, emit: Emit) -> bool:
     """Whether a stage can write its groups directly to ``emit``.
 
     An aggregation cannot convert cells (encoded nested or wide values) to text, so that needs another stage.
@@ -891,9 +891,9 @@ def _is_written_by_kernel(node: Node) -> bool:
     """Whether a node converts counts or an index to rows that the fused stage below it can write directly."""
     if not isinstance(node, nodes.Apply) or not getattr(node.code, "is_implied", False):
         return False
-    from mrcore.plan.text_rows import is_left_natively
+    from mrcore.plan.text_rows import is_written_by_native_stage
 
-    return is_left_natively(node)
+    return is_written_by_native_stage(node)
 
 
 def _check_depth(stage: Stage) -> None:

@@ -41,13 +41,13 @@ def operator_for(kind: str, function: Any, hooks: nodes.Hooks = nodes.Hooks()) -
     """
     called_by = ""
     if str(getattr(function, "__module__", "")).startswith("mrcore."):
-        if (operator := _own_operator(kind, function)) is not None:
+        if (operator := _builtin_operator(kind, function)) is not None:
             return operator
         called_by = function.step if getattr(function, "calls_users", False) else ""
     return PythonFunction(kind, UserObject(function), wrap(hooks.setup), wrap(hooks.teardown), called_by)
 
 
-def _own_operator(kind: str, function: Any) -> Operator | None:
+def _builtin_operator(kind: str, function: Any) -> Operator | None:
     """Returns the dedicated operator for one of mrcore's own functions, or None if it has none."""
     from mrcore.engine.functions.builtins import builtin_for
 

@@ -34,20 +34,20 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 
-class _Use(NamedTuple):
+class _Layout(NamedTuple):
     """The layout that a consumer needs: elements in order, or part files, optionally a given number of them."""
 
     ordered: bool
     parts: int | None = None
 
 
-def part_orders(plan: Node) -> Node:
+def separate_shuffle_consumers(plan: Node) -> Node:
     """Returns a plan in which the steps after a shuffle are duplicated for each layout that their consumers need."""
     nodes = walk(plan)
-    layouts_by_node = _uses(nodes)
+    layouts_by_node = _required_layouts(nodes)
     if not any(isinstance(node, SHUFFLES) and len(layouts_by_node[node.digest]) > 1 for node in nodes):
         return plan
-    rebuilt: dict[tuple[bytes, _Use | None], Node] = {}
+    rebuilt: dict[tuple[bytes, _Layout | None], Node] = {}
     for node in nodes:
         layouts = list(layouts_by_node[node.digest])
         # One layout uses the shuffle unchanged, as do consumers without a requirement.
@@ -55,8 +55,8 @@ def part_orders(plan: Node) -> Node:
             (layout for layout in layouts if not layout.ordered), key=lambda layout: layout.parts or 0, default=None
         )
         for layout in (None, *layouts):
-            input_layout = _passed_on(node, layout)
-            new = node.reading(tuple([rebuilt[child.digest, input_layout] for child in node.inputs]))
+            input_layout = _input_layout(node, layout)
+            new = node.with_inputs(tuple([rebuilt[child.digest, input_layout] for child in node.inputs]))
             if isinstance(node, SHUFFLES) and len(layouts) > 1 and layout is not None and layout != default_layout:
                 new = InOrder(new) if layout.ordered else _in_parts(new, layout.parts)
             rebuilt[node.digest, layout] = new
@@ -70,25 +70,25 @@ def _in_parts(shuffle: Node, parts: int | None) -> Node:
     return InParts(shuffle, parts)
 
 
-def _uses(nodes: Sequence[Node]) -> dict[bytes, dict[_Use, None]]:
+def _required_layouts(nodes: Sequence[Node]) -> dict[bytes, dict[_Layout, None]]:
     """Returns, by node digest, the layouts required by the node's consumers up to the next shuffle."""
-    layouts: dict[bytes, dict[_Use, None]] = {node.digest: {} for node in nodes}
+    layouts: dict[bytes, dict[_Layout, None]] = {node.digest: {} for node in nodes}
     for node in reversed(nodes):
         for layout in (None, *layouts[node.digest]):
-            if (input_layout := _passed_on(node, layout)) is not None:
+            if (input_layout := _input_layout(node, layout)) is not None:
                 for child in node.inputs:
                     layouts[child.digest][input_layout] = None
     return layouts
 
 
-def _passed_on(node: Node, output_layout: _Use | None) -> _Use | None:
+def _input_layout(node: Node, output_layout: _Layout | None) -> _Layout | None:
     """Returns the layout that a node requires of its inputs, given the layout required of its output, or None."""
     if isinstance(node, (*SHUFFLES, Ends)) or is_native(node):  # native readers have stages of their own
         return None
     if Required.LOGICAL in required_of_inputs(node, Required.REPEATABLE):
-        return _Use(True)
+        return _Layout(True)
     if isinstance(node, End):
-        return _Use(False, node.partitions) if isinstance(node, Write) else None
+        return _Layout(False, node.partitions) if isinstance(node, Write) else None
     return output_layout
 
 

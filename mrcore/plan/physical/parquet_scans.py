@@ -53,7 +53,7 @@ class ParquetScan(NamedTuple):
     has_nested: bool = False  # nested columns need pyarrow for their types, samples and errors
 
 
-class _Bytes(NamedTuple):
+class _RowGroupSize(NamedTuple):
     """Size estimates for the largest row group of a file.
 
     Attributes:
@@ -127,14 +127,14 @@ def _largest_and_others(inputs: Sequence[Input]) -> Sequence[Input]:
     return [*spread(ordered[:-_SAMPLED_FILES], _SAMPLED_FILES), *ordered[-_SAMPLED_FILES:]]
 
 
-def _bytes_of(footer: Footer, columns: Sequence[Column]) -> _Bytes | str:
+def _bytes_of(footer: Footer, columns: Sequence[Column]) -> _RowGroupSize | str:
     """Returns the size estimates for scanning ``columns`` natively, or the reason why pyarrow must read the file."""
     nested = nested_columns(footer, columns)
     leaves = leaves_of(footer, columns, nested)
     if isinstance(leaves, str):
         return leaves
     if not footer.row_groups:
-        return _Bytes(0, 0, bool(nested))
+        return _RowGroupSize(0, 0, bool(nested))
     leaves += dict.fromkeys([leaf for column in nested.values() for leaf in column.leaves])
     group = max(footer.row_groups, key=lambda row_group: (row_group.size, row_group.rows))
     total = 0
@@ -147,4 +147,4 @@ def _bytes_of(footer: Footer, columns: Sequence[Column]) -> _Bytes | str:
         total += chunk.size + chunk.uncompressed_size * (1 + (leaf.physical == BYTE_ARRAY)) + DICTIONARY_BYTES * entries
         row_bytes += max(VALUE_BYTES, chunk.decoded_size / max(1, group.rows))
     row_bytes /= 2 if nested and len(footer.row_groups) == 1 else 1  # one task reads it all, so workers gain less
-    return _Bytes(total, row_bytes, bool(nested))
+    return _RowGroupSize(total, row_bytes, bool(nested))

@@ -45,15 +45,15 @@ def _chooses_partitions(stage: Stage) -> bool:
     is_undecided = (
         stage.exchange is not None and stage.exchange.partitions is None and stage.kind.partitions_at_run_time
     )
-    return is_undecided and not leaves_merged_rows(stage)
+    return is_undecided and not writes_ordered_rows_natively(stage)
 
 
-def leaves_merged_rows(stage: Stage) -> bool:
+def writes_ordered_rows_natively(stage: Stage) -> bool:
     """Whether a native reduce writes a shuffle's rows to column files in order.
 
     Such a stage cannot use several partitions, because only Python could merge them.
     """
-    if not stage.ordered or stage.left_columns is None:
+    if not stage.ordered or stage.materialized_columns is None:
         return False
     from mrcore.plan.physical.fusion import native_reduce
 
@@ -91,7 +91,7 @@ def exchange_partitions(graph: StageGraph, index: int, splits: Splits, *, in_pro
             work = splits.size
         elif work <= config.SMALL_INPUT:
             return 1  # usually the job runs in one process; if not, reduce tasks divide the partition by key range
-    return inner_parts(work, ROWS_PART_BYTES)
+    return intermediate_partitions(work, ROWS_PART_BYTES)
 
 
 def range_partitions(graph: StageGraph, index: int, splits: Splits, *, in_process: bool) -> int:
@@ -108,12 +108,12 @@ def work_of(splits: Splits) -> int:
     return splits.size if splits.work_bytes is None else min(splits.size, max(FEW_BYTES, splits.work_bytes))
 
 
-def kept_apart(stage: Stage, partitions: int) -> int:
+def partitions_in_memory(stage: Stage, partitions: int) -> int:
     """Returns how many partitions a map task buffers separately. Key ranges are cut from a single sorted run."""
     return 1 if stage.exchange is not None and stage.exchange.by == "range" else partitions
 
 
-def inner_parts(size: int, part_bytes: int) -> int:
+def intermediate_partitions(size: int, part_bytes: int) -> int:
     """Returns the partition count for a shuffle that writes no part files: enough to keep the workers busy."""
     return min(RANGES_MAX, max(FEW_PARTS if size >= FEW_BYTES else 1, size // part_bytes))
 

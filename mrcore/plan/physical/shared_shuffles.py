@@ -38,7 +38,8 @@ def share_shuffles(graph: StageGraph) -> StageGraph:
 
         fused = {index: _Shuffle(digest, stage) for index, digest, stage in count_shuffles(graph)}
     candidates = [
-        [fused[index]] if index in fused else list(_of_pairs(graph, index)) for index in range(len(graph.stages))
+        [fused[index]] if index in fused else list(_sharing_candidates(graph, index))
+        for index in range(len(graph.stages))
     ]
     candidate_counts = Counter(shuffle.digest for shuffles in candidates for shuffle in shuffles)
     choices = [
@@ -60,7 +61,7 @@ def share_shuffles(graph: StageGraph) -> StageGraph:
     return msgspec.structs.replace(graph, stages=tuple(stages), ends=tuple(new_indexes[end] for end in graph.ends))
 
 
-def _of_pairs(graph: StageGraph, index: int) -> Iterator[_Shuffle]:
+def _sharing_candidates(graph: StageGraph, index: int) -> Iterator[_Shuffle]:
     """Yields the shuffles of the first and last source of a union or join, as candidates for sharing.
 
     Either may be the same in every iteration of a loop, whatever the other sources are. A stage whose partitions become

@@ -21,10 +21,17 @@ from mrcore.engine.least_memory import (
 from mrcore.errors import BudgetError, UsageError, shown
 from mrcore.formats.codecs.compressed import large_window
 from mrcore.formats.discovery.inputs import Input
-from mrcore.formats.registry import ARROW_MEMORY, SCAN_LEAST, SCAN_SHARE
+from mrcore.formats.registry import ARROW_MEMORY, SCAN_BYTES_MIN, SCAN_SHARE
 from mrcore.formats.row_form import Columnar
 from mrcore.plan.key_checks import check_keys
-from mrcore.plan.options import COUNT_MAX, WORKERS_MAX, check_number, check_options, check_reducers, most_workers
+from mrcore.plan.options import (
+    COUNT_MAX,
+    WORKERS_MAX,
+    check_number,
+    check_options,
+    check_reducers,
+    max_concurrent_tasks,
+)
 from mrcore.plan.physical.input_splits import (
     PYTHON_COST,
     Splits,
@@ -151,7 +158,7 @@ def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int
         splits[source_id] = _split(graph, source_id, splits[source_id], options, slots)
     workers = _workers(graph, splits, options)
     in_process = workers == 0 and _is_small_input(splits)
-    all_splits = _all_of(splits)
+    all_splits = _combined_splits(splits)
     partitionings = {
         index: stage.kind.partitioning(
             graph, index, _splits_of(graph, index, splits, all_splits), slots, in_process=in_process
@@ -166,8 +173,8 @@ def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int
     default_parts = config.reducers(sum(source_splits.text_bytes for source_splits in splits.values()))
     sizing = Sizing(splits, partitions, sampling_stages, workers, 0, 0, 0, options.tmp_limit, None, 0)
     sizing = sizing._replace(slots=max(1, slots), is_legacy=slots == LEGACY, default_parts=default_parts)
-    sizing = _divide(graph, options, sizing)
-    scan_bytes = SCAN_LEAST + (sizing.memory - sizing.memory_least) // max(1, sizing.workers) // SCAN_SHARE
+    sizing = _divide_memory(graph, options, sizing)
+    scan_bytes = SCAN_BYTES_MIN + (sizing.memory - sizing.memory_least) // max(1, sizing.workers) // SCAN_SHARE
     return sizing._replace(
         splits={source_id: with_scan_memory(source_splits, scan_bytes) for source_id, source_splits in splits.items()}
     )
@@ -272,7 +279,9 @@ def _workers(graph: StageGraph, splits: dict[tuple[int, int], Splits], options: 
     """Returns the number of workers: as the user requested, or else one per core, or 0 for a small job."""
     if options.workers is not None:
         return options.workers
-    is_one_stream = sum(len(source_splits.tasks) for source_splits in splits.values()) == 1 and not _all_of(splits).size
+    is_one_stream = (
+        sum(len(source_splits.tasks) for source_splits in splits.values()) == 1 and not _combined_splits(splits).size
+    )
     is_native = not any(stage.kind.may_run_python or stage.kind.needs_worker_processes for stage in graph.stages)
     if _is_small(graph, splits, options) or (is_one_stream and is_native):
         return 0  # a stream that turns out to be long gets workers later; see size_reduce()
@@ -284,7 +293,7 @@ def _local_slots(graph: StageGraph, splits: dict[tuple[int, int], Splits], optio
     if options.workers is None and _is_small(graph, splits, options):
         return 1
     workers = resources.cores() if options.workers is None else options.workers
-    return min(workers, most_workers(options, _memory(options))) if workers else 1
+    return min(workers, max_concurrent_tasks(options, _memory(options))) if workers else 1
 
 
 def _memory(options: Options) -> int:
@@ -318,7 +327,7 @@ def _is_small(graph: StageGraph, splits: dict[tuple[int, int], Splits], options:
 
 
 def _is_small_input(splits: dict[tuple[int, int], Splits]) -> bool:
-    inputs = _all_of(splits)
+    inputs = _combined_splits(splits)
     return inputs.is_known and inputs.size <= config.SMALL_INPUT
 
 
@@ -327,7 +336,7 @@ def _splits_of(graph: StageGraph, index: int, splits: dict[tuple[int, int], Spli
     return splits.get((graph.maps_of(index), 0), all_splits)
 
 
-def _all_of(splits: dict[tuple[int, int], Splits]) -> Splits:
+def _combined_splits(splits: dict[tuple[int, int], Splits]) -> Splits:
     """Returns one :class:`Splits`, without tasks, that covers the inputs of all sources."""
     density = max([source.density for source in splits.values()], default=1)
     size = sum([source.size for source in splits.values()])
@@ -340,7 +349,7 @@ def _all_of(splits: dict[tuple[int, int], Splits]) -> Splits:
 # ---- workers and memory ---------------------------------------------------------------------
 
 
-def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
+def _divide_memory(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     """Returns the sizing with the memory budget divided among the workers.
 
     Uses fewer workers if the budget is tight and the user did not set their number.
@@ -352,10 +361,12 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     memory = available // 2 if options.memory is None else options.memory
     driver_bytes = INPUT_BYTES * sum(len(splits.inputs) for splits in sizing.splits.values())
     # The driver reads files, too.
-    driver_bytes += max(_read_bytes(graph, index, sizing) for index in range(len(graph.stages)))
+    driver_bytes += max(_io_memory(graph, index, sizing) for index in range(len(graph.stages)))
     (step_bytes, optional_step_bytes) = _steps_bytes(graph)
-    all_splits = _all_of(sizing.splits)
-    min_task_bytes = step_bytes + max(_least(graph, index, sizing, all_splits) for index in range(len(graph.stages)))
+    all_splits = _combined_splits(sizing.splits)
+    min_task_bytes = step_bytes + max(
+        _min_task_memory(graph, index, sizing, all_splits) for index in range(len(graph.stages))
+    )
     if any(source.copy for source in all_splits.inputs):
         min_task_bytes = with_read_ahead(min_task_bytes)
     min_task_bytes = max(min_task_bytes, UPLOAD_BYTES if options.uploads else 0)
@@ -365,7 +376,7 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
             "a task's memory can be limited only in a worker process: run with workers, or remove memory from resources"
         )
     if workers:
-        workers = min(workers, most_workers(options, memory))
+        workers = min(workers, max_concurrent_tasks(options, memory))
     if options.workers is None and workers:  # fewer workers have larger shares, so a small budget may be enough
         workers = max(1, min(workers, (memory - driver_bytes) // min_task_bytes))
     share = (memory - driver_bytes) // max(1, workers)
@@ -398,13 +409,13 @@ def _steps_bytes(graph: StageGraph) -> tuple[int, int]:
     return required_bytes + (expression_bytes if expression_bytes > config.MIB else 0), preferred_bytes - required_bytes
 
 
-def _least(graph: StageGraph, index: int, sizing: Sizing, all_splits: Splits) -> int:
+def _min_task_memory(graph: StageGraph, index: int, sizing: Sizing, all_splits: Splits) -> int:
     """Returns the minimum memory, in bytes, with which a task of this stage can run."""
     splits = _splits_of(graph, index, sizing.splits, all_splits)
-    return _read_bytes(graph, index, sizing) + graph.stages[index].kind.least_memory(graph, index, splits, sizing)
+    return _io_memory(graph, index, sizing) + graph.stages[index].kind.least_memory(graph, index, splits, sizing)
 
 
-def _read_bytes(graph: StageGraph, index: int, sizing: Sizing) -> int:
+def _io_memory(graph: StageGraph, index: int, sizing: Sizing) -> int:
     """Returns the minimum memory, in bytes, needed to read and write the files of a stage."""
     lines = graph.stages[index].lines
     peak_bytes = ARROW_MEMORY if lines is not None and lines.table else 0
@@ -417,11 +428,11 @@ def _read_bytes(graph: StageGraph, index: int, sizing: Sizing) -> int:
         elif splits.needs_pyarrow:
             peak_bytes = max(peak_bytes, ARROW_MEMORY)
         elif splits.scan is not None:
-            peak_bytes = max(peak_bytes, min(splits.scan.bytes, SCAN_LEAST) + splits.scan.footer_bytes)
+            peak_bytes = max(peak_bytes, min(splits.scan.bytes, SCAN_BYTES_MIN) + splits.scan.footer_bytes)
         elif any(splits.packings):
             from mrcore.engine.scan import unpacking
 
-            decompressor_bytes = max(map(unpacking.held, splits.packings))
+            decompressor_bytes = max(map(unpacking.decompression_memory, splits.packings))
             if source.read.form is not None and decompressor_bytes > 32 * config.MIB:
                 from mrcore.engine.scan.row_reader import ROW_SHARE
 

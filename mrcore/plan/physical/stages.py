@@ -231,7 +231,7 @@ class Stage(msgspec.Struct, frozen=True, dict=True):
         return self.emit.partition_by if isinstance(self.emit, Lines) else ()
 
     @property
-    def left_columns(self) -> tuple[Column, ...] | None:
+    def materialized_columns(self) -> tuple[Column, ...] | None:
         """The schema of the column files that the stage writes, or None if it writes none."""
         emit = self.emit
         return emit.columns if isinstance(emit, Lines) and emit.format == "rows" and emit.grouped is None else None

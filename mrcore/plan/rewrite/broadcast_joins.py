@@ -49,11 +49,11 @@ def choose_broadcast_joins(plan: Node, memory: int | None = None) -> Node:
     if not any(isinstance(node, Join) for node in nodes):
         return plan
     max_bytes = BROADCAST_BYTES if memory is None else min(BROADCAST_BYTES, memory // MEMORY_SHARE)
-    limits = _limits(nodes, max_bytes)
+    limits = _broadcast_limits(nodes, max_bytes)
     unordered = nodes_with_hidden_order(nodes)
     rebuilt_nodes: dict[bytes, Node] = {}
     for node in nodes:
-        new = node.reading(tuple([rebuilt_nodes[source.digest] for source in node.inputs]))
+        new = node.with_inputs(tuple([rebuilt_nodes[source.digest] for source in node.inputs]))
         if isinstance(new, Join) and _is_broadcast(new, limits[node.digest]):
             new = msgspec.structs.replace(new, held=True)
         elif isinstance(new, Join):
@@ -62,7 +62,7 @@ def choose_broadcast_joins(plan: Node, memory: int | None = None) -> Node:
     return rebuilt_nodes[plan.digest]
 
 
-def _limits(nodes: Sequence[Node], max_bytes: int) -> dict[bytes, int]:
+def _broadcast_limits(nodes: Sequence[Node], max_bytes: int) -> dict[bytes, int]:
     """Returns, by node digest, the largest input in bytes that a join at that position may broadcast.
 
     The limit is 0 where row order matters, and where the rows go to Python functions, which have no hash table.
@@ -111,7 +111,7 @@ def _can_broadcast(node: Join, max_bytes: int) -> bool:
     """Whether the native hash join supports this join, and its right input is at most ``max_bytes``."""
     if not max_bytes or node.how not in HOWS or any(node.floats) or node.columns is None:
         return False
-    size = _bytes_most(node.right)
+    size = _size_upper_bound(node.right)
     if size is None or size > max_bytes or not has_all_columns(node.left):
         return False
     for columns, names in zip(node.columns, (node.left_on, node.right_on), strict=True):
@@ -121,15 +121,15 @@ def _can_broadcast(node: Join, max_bytes: int) -> bool:
 
 
 @cached_in_nodes()
-def _bytes_most(node: Node) -> int | None:
+def _size_upper_bound(node: Node) -> int | None:
     """Returns an estimated upper bound for the size of a node's rows as text; None if it is unknown."""
     if isinstance(node, Table):
         return node.size
     if isinstance(node, Join) and node.how in ("semi", "anti"):
-        return _bytes_most(node.left)
+        return _size_upper_bound(node.left)
     if not isinstance(node, Where | Select | GroupBy | Order):
         return None
-    size = _bytes_most(node.input)
+    size = _size_upper_bound(node.input)
     if size is None or not isinstance(node, Select) or node.keeps or not (columns := columns_of(node.input)):
         return size
     return size * min(len(node.columns), len(columns)) // len(columns)

@@ -10,7 +10,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.plan.joins import SPARED
+from mrcore.plan.joins import FILTERABLE_SIDES
 from mrcore.plan.nodes import (
     Explode,
     GroupBy,
@@ -28,8 +28,8 @@ from mrcore.plan.nodes import (
 )
 from mrcore.plan.selectivity import selectivity
 
-MOST = 0.5  # a side that keeps at most this fraction of its rows qualifies as the build side
-SMALL = 1 / 16  # a side this small relative to the other is cheap, even if its keys filter nothing
+BUILD_SELECTIVITY_MAX = 0.5  # a side that keeps at most this fraction of its rows qualifies as the build side
+BUILD_SIZE_RATIO_MAX = 1 / 16  # a side this small relative to the other is cheap, even if its keys filter nothing
 ROW_BYTES = 100
 
 
@@ -46,12 +46,14 @@ def choose_build_sides(plan: Node) -> Node:
     def change(node: Node) -> Node:
         if not isinstance(node, Join) or node.held:
             return node
-        filterable_sides = SPARED[node.how]
+        filterable_sides = FILTERABLE_SIDES[node.how]
         left = _estimate(node.left)
         right = _estimate(node.right)
         candidates = []
         for build_side, build, probe_side, probe in (("left", left, "right", right), ("right", right, "left", left)):
-            if probe_side in filterable_sides and (build.fraction <= MOST or 0 < build.size <= SMALL * probe.size):
+            if probe_side in filterable_sides and (
+                build.fraction <= BUILD_SELECTIVITY_MAX or 0 < build.size <= BUILD_SIZE_RATIO_MAX * probe.size
+            ):
                 candidates.append((build.size, build_side))
         return msgspec.structs.replace(node, first=min(candidates)[1]) if candidates else node
 

@@ -13,7 +13,7 @@ from mrcore.engine.analytic.steps import SingleJoin
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expressions import Col, columns_in
 from mrcore.formats.row_form import Column
-from mrcore.plan.joins import renamed
+from mrcore.plan.joins import right_output_names
 from mrcore.plan.nodes import (
     Best,
     Clocked,
@@ -69,17 +69,17 @@ def carry_columns(
         inspected_names: the columns whose values the consumer of ``rows`` inspects.
     """
     nodes = walk(rows)
-    is_inspected = _named(nodes, inspected_names)
+    is_inspected = _column_uses(nodes, inspected_names)
     carried: dict[Node, Carried] = {}
     for node in nodes:
         if isinstance(node, Table):
             carried[node] = read(node, is_inspected)
         else:
-            carried[node] = _carried(node, [carried[source] for source in node.inputs])
+            carried[node] = _carry_through(node, [carried[source] for source in node.inputs])
     return carried[rows]
 
 
-def _named(nodes: list[Node], inspected_by_sink: Iterable[str]) -> dict[str, bool]:
+def _column_uses(nodes: list[Node], inspected_by_sink: Iterable[str]) -> dict[str, bool]:
     """Returns, for each column that a step mentions, whether any step or the sink may inspect its values."""
     is_inspected = dict.fromkeys(inspected_by_sink, True)
     for node in reversed(nodes):
@@ -121,29 +121,29 @@ def _named(nodes: list[Node], inspected_by_sink: Iterable[str]) -> dict[str, boo
     return is_inspected
 
 
-def _carried(node: Node, inputs: list[Carried]) -> Carried:
+def _carry_through(node: Node, inputs: list[Carried]) -> Carried:
     """Returns the node rewritten to carry its inputs' stored columns, or unchanged if it cannot carry them."""
     if not any(rows.stored for rows in inputs):
         return Carried(node, {})
     if isinstance(node, Join):
-        return _joined(node, *inputs)
+        return _carry_through_join(node, *inputs)
     if isinstance(node, Over):
-        return _windowed(node, inputs)
+        return _carry_through_window(node, inputs)
     if isinstance(node, Union):
-        return _united(node, inputs)
+        return _carry_through_union(node, inputs)
     rows = inputs[0]
     if isinstance(node, Select):
-        return _selected(node, rows)
+        return _carry_through_select(node, rows)
     if isinstance(node, Order):  # sort timestamps by their stored form, which keeps the nanoseconds
         stored_times = {
             name: column.name for name, column in rows.stored.items() if column.type == "int" and column.name
         }
         by = tuple([(stored_times.get(name, name), descends) for name, descends in node.by])
         return rows._replace(node=replace(node, input=rows.node, by=by))
-    return rows._replace(node=node.reading((rows.node,))) if isinstance(node, _CARRIERS) else Carried(node, {})
+    return rows._replace(node=node.with_inputs((rows.node,))) if isinstance(node, _CARRIERS) else Carried(node, {})
 
 
-def _selected(node: Select, rows: Carried) -> Carried:
+def _carry_through_select(node: Select, rows: Carried) -> Carried:
     """Returns a projection that keeps the stored form of the columns that it copies."""
     expressions = dict(node.columns)
     stored = {name: column for name, column in rows.stored.items() if node.keeps and name not in expressions}
@@ -156,13 +156,13 @@ def _selected(node: Select, rows: Carried) -> Carried:
     return Carried(replace(node, input=rows.node, columns=(*node.columns, *hidden.items())), stored)
 
 
-def _joined(node: Join, left: Carried, right: Carried) -> Carried:
+def _carry_through_join(node: Join, left: Carried, right: Carried) -> Carried:
     """Returns a join that carries the stored columns of both sides, under their output names."""
     if node.how in ("semi", "anti"):
-        return left._replace(node=node.reading((left.node, node.right)))
+        return left._replace(node=node.with_inputs((left.node, node.right)))
     stored = dict(left.stored)
     sides = [[column.name for column in columns_of(side.node) or ()] for side in (left, right)]
-    output_names = {old: new for new, old in renamed(node, *sides)}
+    output_names = {old: new for new, old in right_output_names(node, *sides)}
     for old, column in right.stored.items():
         outer, dot, inner = (old, "", "") if old in output_names else old.partition(".")
         if outer in output_names:
@@ -171,10 +171,10 @@ def _joined(node: Join, left: Carried, right: Carried) -> Carried:
         stored = {name: column for name, column in stored.items() if name not in node.left_on}
     if not stored or not set(output_names.values()).isdisjoint(sides[0]):  # two hidden columns would have one name
         return Carried(node, {})
-    return Carried(node.reading((left.node, right.node)), stored)
+    return Carried(node.with_inputs((left.node, right.node)), stored)
 
 
-def _windowed(node: Over, inputs: list[Carried]) -> Carried:
+def _carry_through_window(node: Over, inputs: list[Carried]) -> Carried:
     """Returns a window step, or its join, that also outputs the stored form of the columns that it keeps."""
     step = node.step
     stored = {name: column for name, column in inputs[0].stored.items() if name in step.kept}
@@ -190,7 +190,7 @@ def _windowed(node: Over, inputs: list[Carried]) -> Carried:
     return Carried(Over(tuple([rows.node for rows in inputs]), step), stored) if stored else Carried(node, {})
 
 
-def _united(node: Union, branches: list[Carried]) -> Carried:
+def _carry_through_union(node: Union, branches: list[Carried]) -> Carried:
     """Returns a union that carries stored columns, provided that all branches carry the same ones."""
     stored = [{name: (column.name, column.arrow) for name, column in rows.stored.items()} for rows in branches]
     if all(branch_stored == stored[0] for branch_stored in stored):

@@ -21,7 +21,7 @@ _CONVERSIONS = ("json_", "dt.seconds", "dt.to_microseconds", "dt.from_microsecon
 _ARGUMENTS_MAX = 3  # the number of column arguments that such a call supports
 
 
-class _Facts(NamedTuple):
+class _NativeSupport(NamedTuple):
     """How the kernels evaluate an expression.
 
     Attributes:
@@ -90,24 +90,24 @@ def _cells_in(expression: Expression, types: Mapping[str, str]) -> dict[str, str
     return {name: types[name] for name in columns_in(expression) if is_cell(types[name])}
 
 
-def _facts_of_leaf(leaf: Col | Lit, types: Mapping[str, str]) -> _Facts:
+def _facts_of_leaf(leaf: Col | Lit, types: Mapping[str, str]) -> _NativeSupport:
     """Returns how the kernels evaluate a column or literal. They cannot read columns of Python objects."""
     kind = type_of_leaf(leaf, types)
     has_objects = isinstance(leaf, Col) and kind not in PLAIN_TYPES and not is_cell(kind)
-    return _Facts("" if has_objects else kind, is_cell(kind))
+    return _NativeSupport("" if has_objects else kind, is_cell(kind))
 
 
-def _facts_of_call(call: Call, arguments: list[_Facts]) -> _Facts:
+def _facts_of_call(call: Call, arguments: list[_NativeSupport]) -> _NativeSupport:
     """Returns how the kernels evaluate a call, given how they evaluate its arguments."""
     argument_types = [argument.type for argument in arguments]
     has_cells = any(argument.has_cells for argument in arguments)
     if not all(argument_types):
-        return _Facts("", has_cells)
+        return _NativeSupport("", has_cells)
     logical = typed_call(call, list(zip(call.arguments, argument_types, strict=True)))[1]
     kind = result_type(call, argument_types, logical)
     literals = tuple([argument if isinstance(argument, Lit) else Col("") for argument in call.arguments])
     if is_native(Call(call.operation, literals)):
-        return _Facts(kind, has_cells)
+        return _NativeSupport(kind, has_cells)
     is_wide = logical in WIDE_TYPES or any(logical_type(argument) in WIDE_TYPES for argument in argument_types)
     calls_python = (is_wide or call.operation.startswith(_CONVERSIONS)) and len(argument_types) <= _ARGUMENTS_MAX
-    return _Facts(kind if calls_python else "", has_cells or calls_python)
+    return _NativeSupport(kind if calls_python else "", has_cells or calls_python)

@@ -147,7 +147,7 @@ class _Rewriter:
             case nodes.RowBatches():
                 return self._batch_function(node, _without_cells(inputs[0]))
             case _ if None in map(schema_of, inputs) or (isinstance(node, nodes.Union) and schema_of(node) is None):
-                return node.reading(tuple(map(_without_cells, inputs)))  # no later step could be rewritten
+                return node.with_inputs(tuple(map(_without_cells, inputs)))  # no later step could be rewritten
             case nodes.Where() | nodes.Select():
                 return self._step(node, inputs[0])
             case nodes.Explode():
@@ -155,11 +155,11 @@ class _Rewriter:
             case nodes.GroupBy():
                 return self._groups(node, inputs[0])
             case nodes.Order():
-                return _keyed(node, inputs, [list(dict(node.by))])
+                return _with_encoded_keys(node, inputs, [list(dict(node.by))])
             case nodes.Best():
-                return _keyed(node, inputs, [[*node.by, *dict(node.order)]])
+                return _with_encoded_keys(node, inputs, [[*node.by, *dict(node.order)]])
             case nodes.Join():
-                return _keyed(node, inputs, [node.left_on, node.right_on])
+                return _with_encoded_keys(node, inputs, [node.left_on, node.right_on])
             case nodes.Over():
                 return _windows(node, inputs)
             case nodes.Union():
@@ -219,7 +219,7 @@ class _Rewriter:
         """Returns a ``map_batches`` node over ``rows``, with its nested and wide output as cells if that pays."""
         code = node.code
         if not self._makes_cells(node):
-            return node.reading((rows,))
+            return node.with_inputs((rows,))
         input_schema = schema_of(node.input) or NO_COLUMNS
         kept_texts = () if code.as_stored else code.kept
         json_sources = {
@@ -314,7 +314,7 @@ class _Rewriter:
         if not flags and not any(is_cell(types[name]) for name in used_names):
             return key_first_and_last(groups, pickled)
         projection = aggregate_cells(groups, types, flags)
-        return projection.reading((key_first_and_last(projection.inputs[0], pickled),))
+        return projection.with_inputs((key_first_and_last(projection.inputs[0], pickled),))
 
     def _has_list_cells(self, groups: nodes.GroupBy) -> bool:
         """Whether an aggregation should output its lists as cells.
@@ -386,7 +386,7 @@ def _restated(node: Node, inputs: Sequence[Node]) -> Node:
     """Returns the node with new inputs, and with its recorded columns updated or reset to match their types."""
     if tuple(inputs) == node.inputs:
         return node
-    node = node.reading(tuple(inputs))
+    node = node.with_inputs(tuple(inputs))
     if isinstance(node, nodes.Write):
         return replace(node, columns=_retyped(node.columns, node.input))
     if isinstance(node, nodes.Join):
@@ -409,7 +409,7 @@ def _retyped(columns: Iterable[Column], rows: Node) -> tuple[Column, ...]:
     )
 
 
-def _keyed(node: Node, inputs: Sequence[Node], keys: Sequence[Sequence[str]]) -> Node:
+def _with_encoded_keys(node: Node, inputs: Sequence[Node], keys: Sequence[Sequence[str]]) -> Node:
     """Returns a sort, top-N or join rewritten for inputs whose key columns may be cells.
 
     Args:
@@ -487,7 +487,7 @@ def _union(union: nodes.Union, branches: Sequence[Node]) -> Node:
     branches = [_with_null_cells(old, branch, kinds) for old, branch in zip(union.branches, branches, strict=True)]
     cells = list(map(_cells, branches))
     common = {name: kind for name, kind in cells[0].items() if all(other.get(name) == kind for other in cells)}
-    return union.reading(
+    return union.with_inputs(
         tuple(
             [
                 _with_objects(branch, {name: kind for name, kind in branch_cells.items() if name not in common})
@@ -544,7 +544,7 @@ def _passing_function(node: nodes.Apply, rows: Node) -> Node:
     assert isinstance(code, _PASSING_FUNCTIONS)
     columns = _retyped(code.columns, rows)
     if columns == code.columns:
-        return node.reading((rows,))
+        return node.with_inputs((rows,))
     if not isinstance(code, WithoutColumns):
         return replace(node, input=rows, code=type(code)(columns))
     types = _types(rows)

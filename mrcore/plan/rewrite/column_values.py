@@ -29,7 +29,7 @@ from mrcore.plan.nodes import (
     Where,
     rebuild,
 )
-from mrcore.plan.properties import before_steps, fields_of
+from mrcore.plan.properties import below_native_steps, fields_of
 
 _TYPES = ("int", "string", "date", "timestamp", "bool", "binary", *DECIMALS)
 _COUNT = f"{HIDDEN}count"
@@ -45,27 +45,27 @@ def group_values(plan: Node) -> Node:
         from mrcore.engine.functions.row_functions import ColumnOf, PairOf
 
         if isinstance(below.code, PairOf):
-            return _behind_counts(node, below, below.code.name)
+            return _rewrite_on_counts(node, below, below.code.name)
         if isinstance(below.code, ColumnOf):
-            return _behind_values(node, below, below.code.name)
+            return _rewrite_on_values(node, below, below.code.name)
         return node
 
     return rebuild(plan, change)
 
 
-def _behind_values(node: Node, values: Apply, name: str) -> Node:
+def _rewrite_on_values(node: Node, values: Apply, name: str) -> Node:
     """Rewrites ``size()``, ``distinct()`` or ``count()`` of ``field(name)`` to work on the rows, if possible."""
     rows = values.input
     types = {column.name: column.type for column in fields_of(rows) or ()}
-    is_native = isinstance(before_steps(rows), Table | Join | GroupBy | RowBatches)
+    is_native = isinstance(below_native_steps(rows), Table | Join | GroupBy | RowBatches)
     if not is_native and types.get(name) in ("int", "string", None):  # the Python tier handles these types too
         return node
     if isinstance(node, Size) and types.get(name) in PLAIN_TYPES:
-        return node.reading((_without_nulls(rows, name),))
+        return node.with_inputs((_without_nulls(rows, name),))
     if types.get(name) not in _TYPES:
         return node
     if isinstance(node, Distinct) and not node.approx:
-        return values.reading((_groups(rows, name, 0),))
+        return values.with_inputs((_groups(rows, name, 0),))
     if isinstance(node, Group) and isinstance(node.aggregate, Counting) and node.aggregate.least <= INT_MAX:
         from mrcore.engine.functions.row_functions import PairOf
 
@@ -74,11 +74,11 @@ def _behind_values(node: Node, values: Apply, name: str) -> Node:
     return node
 
 
-def _behind_counts(node: Node, pairs: Apply, name: str) -> Node:
+def _rewrite_on_counts(node: Node, pairs: Apply, name: str) -> Node:
     """Moves ``top()`` or ``size()`` below the step that converts counted rows to pairs."""
     if isinstance(node, Sort):
-        return pairs.reading((Limit(Order(pairs.input, ((_COUNT, True), (name, False))), node.limit),))
-    return node.reading(pairs.inputs) if isinstance(node, Size) else node
+        return pairs.with_inputs((Limit(Order(pairs.input, ((_COUNT, True), (name, False))), node.limit),))
+    return node.with_inputs(pairs.inputs) if isinstance(node, Size) else node
 
 
 def _without_nulls(rows: Node, name: str) -> Node:

@@ -19,7 +19,7 @@ from mrcore.plan.rewrite.rules import keeps_all
 from mrcore.plan.row_index import through_pickles
 
 
-def expanded(node: nodes.SortBy | nodes.CoGroup | nodes.Enumerate | nodes.Reduce) -> Node:
+def expand_element_shuffle(node: nodes.SortBy | nodes.CoGroup | nodes.Enumerate | nodes.Reduce) -> Node:
     """Returns the operators and shuffles that implement a sort, cogroup, enumeration or reduction."""
     if isinstance(node, nodes.SortBy):
         return _sorted(node)

@@ -42,7 +42,7 @@ class JoinContext:
         """Whether several joins read these rows, ignoring projections."""
         return self._uses[_unprojected_digest(rows)] > 1
 
-    def may_join_otherwise(self, rows: Node) -> bool:
+    def may_replan_input(self, rows: Node) -> bool:
         """Whether a join input may be given different keys, a different side or a different strategy.
 
         Joins that shuffle the same rows in the same way share that shuffle. Changing one of them would scan and shuffle

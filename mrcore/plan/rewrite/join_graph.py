@@ -10,7 +10,7 @@ from __future__ import annotations
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Col, columns_in
 from mrcore.plan import nodes
-from mrcore.plan.joins import renamed
+from mrcore.plan.joins import right_output_names
 from mrcore.plan.properties import can_materialize, columns_of
 
 TYPE_CHECKING = False
@@ -96,7 +96,7 @@ def find_join_graphs(context: JoinContext) -> dict[bytes, JoinGraph]:
             relation = Relation(join.right, join.how, tuple(zip(left_keys, join.right_on, strict=True)))
             right = JoinGraph({2 * position + 1: relation}, [], [], {}, [])
             equalities = []
-        right_names = renamed(join, left.output, right.output)
+        right_names = right_output_names(join, left.output, right.output)
         graphs[join.digest] = JoinGraph(
             left.relations | right.relations,
             [*left.equalities, *right.equalities, *equalities],

@@ -25,7 +25,7 @@ from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.scan.pruning import renamed
 from mrcore.plan import nodes
-from mrcore.plan.cardinality import Estimator, distinct_left, share_kept
+from mrcore.plan.cardinality import Estimator, distinct_remaining, share_kept
 from mrcore.plan.properties import columns_of
 from mrcore.plan.rewrite.join_context import JoinContext
 from mrcore.plan.rewrite.join_graph import find_join_graphs
@@ -84,14 +84,14 @@ def reorder_joins(context: JoinContext) -> Node:
         cheaper = None
         if graph is not None and _may_reorder(graph, context):
             cheaper = _Search(graph, context).cheaper_plan(rebuilt)
-        rebuilt[node.digest] = cheaper or node.reading(tuple([rebuilt[source.digest] for source in node.inputs]))
+        rebuilt[node.digest] = cheaper or node.with_inputs(tuple([rebuilt[source.digest] for source in node.inputs]))
     return rebuilt[context.nodes[-1].digest]
 
 
 def _may_reorder(graph: JoinGraph, context: JoinContext) -> bool:
     """Whether a graph has at least three relations, all of which may be replanned and have a row estimate."""
     inputs = [relation.rows for relation in graph.relations.values()]
-    if len(inputs) < 3 or not all(map(context.may_join_otherwise, inputs)):
+    if len(inputs) < 3 or not all(map(context.may_replan_input, inputs)):
         return False
     return all(context.estimator.rows(rows) is not None for rows in inputs)
 
@@ -172,7 +172,7 @@ class _Search:
         """
         if any(len(dict(keys)) < len(keys) for keys in self._keys.values()):
             return None  # two columns of one relation must be equal, which no join of subplans would test
-        original = self._written()
+        original = self._original_order()
         count = len(self._singles)
         is_affordable = count <= EXHAUSTIVE_MAX and SEARCH_COST * 3**count <= original.cost
         best = self._cheapest() if is_affordable else self._greedy()
@@ -186,7 +186,7 @@ class _Search:
 
     # ---- the search
 
-    def _written(self) -> _Subplan:
+    def _original_order(self) -> _Subplan:
         """Returns the subplan for the join order that the user wrote."""
         subplans = dict(self._singles)  # keyed by the lowest relation number in each
         for left, right in self._graph.written:
@@ -214,10 +214,10 @@ class _Search:
 
         def rank(candidate: _Subplan) -> tuple[int, float]:
             # Join aggregations last, when the fewest keys remain and a semi join can reduce them most.
-            aggregations = sum(self._grouped(side) > 0 for side in candidate.inputs)
+            aggregations = sum(self._reducible_rows(side) > 0 for side in candidate.inputs)
             left, right = candidate.inputs
             # Postpone a semi join that drops few rows until the left side is smaller and its keys can filter the right.
-            is_weak = self._how(right) != "inner" and 2 * candidate.rows > left.rows
+            is_weak = self._join_kind(right) != "inner" and 2 * candidate.rows > left.rows
             return aggregations, candidate.rows + (right.rows if is_weak else 0)
 
         subplans = list(self._singles.values())
@@ -232,15 +232,15 @@ class _Search:
 
     def _candidate(self, first: _Subplan, second: _Subplan) -> _Subplan | None:
         """Returns the join of two subplans, with the larger one on the left; None if they cannot be joined."""
-        right, left = sorted([first, second], key=lambda side: (self._how(side) == "inner", side.size))
+        right, left = sorted([first, second], key=lambda side: (self._join_kind(side) == "inner", side.size))
         shared = [key_class for key_class in right.shares if key_class in left.shares]
-        has_keys = bool(shared) if self._how(right) == "inner" else len(shared) == len(right.shares)
-        return self._joined(left, right) if has_keys and self._how(left) == "inner" else None
+        has_keys = bool(shared) if self._join_kind(right) == "inner" else len(shared) == len(right.shares)
+        return self._joined(left, right) if has_keys and self._join_kind(left) == "inner" else None
 
     def _joined(self, left: _Subplan, right: _Subplan) -> _Subplan:
         """Returns the subplan that joins ``left`` and ``right``, with its estimated size and cost."""
         shared_keys = [key_class for key_class in right.shares if key_class in left.shares]
-        how = self._how(right)
+        how = self._join_kind(right)
         if how == "inner":
             rows = left.rows * right.rows / self._combinations(left, right, shared_keys)
         else:
@@ -253,7 +253,7 @@ class _Search:
         for side in (left,) if how == "anti" else (left, right):
             for key_class, share in side.shares.items():
                 domain = self._domains[key_class]
-                remaining_share = distinct_left(share * domain, side.rows, rows) / domain
+                remaining_share = distinct_remaining(share * domain, side.rows, rows) / domain
                 shares[key_class] = min(remaining_share, shares.get(key_class, 1.0))
         width = left.width + right.width
         build, probe = sorted([left, right], key=lambda side: side.size)
@@ -264,7 +264,7 @@ class _Search:
         group_cost = 0.0
         for grouped, other in ((left, right), (right, left)):
             share = min(other.shares[key_class] for key_class in shared_keys)
-            group_cost += GROUP_COST * self._grouped(grouped) * (share if share <= SHARE_MAX else 1)
+            group_cost += GROUP_COST * self._reducible_rows(grouped) * (share if share <= SHARE_MAX else 1)
         return _Subplan(
             left.relations | right.relations,
             rows,
@@ -289,11 +289,11 @@ class _Search:
         ]
         return min(combinations, *owners[0], *owners[1]) if all(owners) else combinations
 
-    def _how(self, subplan: _Subplan) -> str:
+    def _join_kind(self, subplan: _Subplan) -> str:
         """Returns ``semi`` or ``anti`` if the subplan is the right input of such a join, otherwise ``inner``."""
         return "inner" if subplan.inputs else self._graph.relations[min(subplan.relations)].how
 
-    def _grouped(self, subplan: _Subplan) -> float:
+    def _reducible_rows(self, subplan: _Subplan) -> float:
         """Returns the input row count of the subplan if it is an aggregation that a semi join can reduce, else 0."""
         return 0.0 if subplan.inputs else self._grouped_rows.get(min(subplan.relations), 0.0)
 
@@ -323,7 +323,7 @@ class _Search:
         if not subplan.inputs:
             (number,) = subplan.relations
             rows = self._graph.relations[number].rows
-            if self._how(subplan) != "inner":
+            if self._join_kind(subplan) != "inner":
                 return rebuilt[rows.digest], dict(self._keys[number])
             new_names = {column.name: unique_names[number, column.name] for column in columns_of(rows) or ()}
             rows = rebuilt[rows.digest]
@@ -335,7 +335,7 @@ class _Search:
         right_rows, right_names = self._nodes_of(right, unique_names, rebuilt)
         shared = [key_class for key_class in right_names if key_class in left_names]
         left_on, right_on = [tuple([names[key_class] for key_class in shared]) for names in (left_names, right_names)]
-        rows = nodes.Join(left_rows, right_rows, left_on, right_on, self._how(right), is_unordered=True)
+        rows = nodes.Join(left_rows, right_rows, left_on, right_on, self._join_kind(right), is_unordered=True)
         names = right_names | left_names
         for predicate in self._graph.predicates:
             # Wait for the predicate's own relations: its purity proof relies on their value ranges, so another member

@@ -44,14 +44,14 @@ def key_json_values(plan: Node) -> Node:
     def change(node: Node) -> Node:
         # changes() must directly follow the aggregation.
         if isinstance(node, Changes) and node.input.digest in decoding_steps:
-            return node.input.reading((node.reading(node.input.inputs),))
+            return node.input.with_inputs((node.with_inputs(node.input.inputs),))
         if isinstance(node, GroupBy):
             node = _parsed_by_reader(node)
-            if (rewritten := _groups(node, spares_first_and_last=plan.is_bounded)) is not node:
+            if (rewritten := _with_encoded_json(node, spares_first_and_last=plan.is_bounded)) is not node:
                 decoding_steps[rewritten.digest] = None
             return rewritten
-        if isinstance(node, Best) and (names := _of_json(node.input, node.by)):
-            return _restored(node.reading((_keyed(node.input, names),)), node, names)
+        if isinstance(node, Best) and (names := _json_names(node.input, node.by)):
+            return _restored(node.with_inputs((_keyed(node.input, names),)), node, names)
         return _join(node) if isinstance(node, Join) else node
 
     return rebuild(plan, change)
@@ -103,7 +103,7 @@ def _parsed_by_reader(groups: GroupBy) -> GroupBy:
         ),
     )
     for step in reversed(steps):
-        rows = step.reading((rows,))
+        rows = step.with_inputs((rows,))
     return msgspec.structs.replace(groups, input=rows)
 
 
@@ -116,10 +116,10 @@ def key_first_and_last(groups: Node, pickled: Collection[str]) -> Node:
         pickled: the columns to pickle instead, because JSON may be unable to represent their values.
     """
     assert isinstance(groups, GroupBy)
-    return _groups(groups, pickled, spares_first_and_last=False)
+    return _with_encoded_json(groups, pickled, spares_first_and_last=False)
 
 
-def _groups(node: GroupBy, pickled: Collection[str] = (), *, spares_first_and_last: bool) -> Node:
+def _with_encoded_json(node: GroupBy, pickled: Collection[str] = (), *, spares_first_and_last: bool) -> Node:
     """Returns an aggregation between projections that encode and decode its ``json`` keys and inputs.
 
     Args:
@@ -137,7 +137,7 @@ def _groups(node: GroupBy, pickled: Collection[str] = (), *, spares_first_and_la
             or _is_timedelta(node.input, aggregate.column)
         )
     ]
-    names = _of_json(node.input, (*node.by, *[aggregate.column for aggregate in encoded_aggregates]))
+    names = _json_names(node.input, (*node.by, *[aggregate.column for aggregate in encoded_aggregates]))
     if not names:
         return node
     from mrcore.plan.schemas import unused_name
@@ -168,7 +168,7 @@ def _groups(node: GroupBy, pickled: Collection[str] = (), *, spares_first_and_la
     rows: Node = Select((windows or node).input, tuple(columns))
     if isinstance(windows, InSessions):
         windows = msgspec.structs.replace(windows, by=renamed(windows.by))
-    rows = rows if windows is None else windows.reading((rows,))
+    rows = rows if windows is None else windows.with_inputs((rows,))
     results = [(name, _value(node, name, keys[name]) if name in keys else Col(name)) for name in node.shown or node.by]
     for aggregate in node.aggregates:
         is_key = aggregate in encoded_aggregates and aggregate.definition.returns != "int" and aggregate.column in keys
@@ -186,7 +186,7 @@ def _groups(node: GroupBy, pickled: Collection[str] = (), *, spares_first_and_la
 
 def _join(node: Join) -> Node:
     """Returns a join with its ``json`` keys encoded before it and decoded after it."""
-    json_keys = _of_json(node.left, node.left_on), _of_json(node.right, node.right_on)
+    json_keys = _json_names(node.left, node.left_on), _json_names(node.right, node.right_on)
     if not any(json_keys):
         return node
     types = {column.name: column.type for column in fields_of(node.left) or ()}
@@ -198,13 +198,13 @@ def _join(node: Join) -> Node:
             right_conversions[right_key] = _key(node.right, right_key)
         elif right_key in json_keys[1]:  # the left key keeps its type, and right values of other types match nothing
             right_conversions[right_key] = Call(f"json_if_{types[left_key]}", (Col(right_key),))
-    join = node.reading(
+    join = node.with_inputs(
         (_keyed(node.left, left_names), Select(node.right, tuple(right_conversions.items()), keeps=True))
     )
     return _restored(join, node, left_names)
 
 
-def _of_json(rows: Node, names: Iterable[str]) -> list[str]:
+def _json_names(rows: Node, names: Iterable[str]) -> list[str]:
     """Returns the distinct ``names`` that are columns or nested fields of type ``json``."""
     json_columns = {column.name for column in fields_of(rows) or () if column.type == "json"}
     return [name for name in dict.fromkeys(names) if name in json_columns]

@@ -11,7 +11,7 @@ from collections import Counter
 
 from mrcore.engine.expr.expressions import columns_in
 from mrcore.plan import nodes
-from mrcore.plan.json_keys import without_others
+from mrcore.plan.json_keys import without_extra_keys
 from mrcore.plan.properties import columns_of
 from mrcore.plan.rewrite.projection_pushdown import column_names, selected
 from mrcore.plan.rewrite.row_columns import only_drops_other_keys
@@ -25,7 +25,7 @@ def push_late_key_checks(plan: nodes.Node) -> nodes.Node:
     below_samples = nodes_below_samples(plan_nodes)  # changing these would change which rows are sampled
     rebuilt: dict[nodes.Node, nodes.Node] = {}
     for node in plan_nodes:
-        rebuilt[node] = node.reading(tuple([rebuilt[source] for source in node.inputs]))
+        rebuilt[node] = node.with_inputs(tuple([rebuilt[source] for source in node.inputs]))
         if not _is_checked_drop(node) or node in below_samples or reader_counts[node.inputs[0]] > 1:
             continue
         (check,) = node.inputs
@@ -35,7 +35,7 @@ def push_late_key_checks(plan: nodes.Node) -> nodes.Node:
             passed_steps.append(rows)
             (rows,) = rows.inputs
         if passed_steps:
-            checked = without_others(rebuilt[rows], columns_of(rows) or ())
+            checked = without_extra_keys(rebuilt[rows], columns_of(rows) or ())
             rebuilt[node] = nodes.on_top_of(selected(checked, column_names(rows)), [node, *passed_steps])
     return rebuilt[plan]
 

@@ -27,7 +27,7 @@ from mrcore.plan.nodes import (
     on_top_of,
     walk,
 )
-from mrcore.plan.properties import before_steps
+from mrcore.plan.properties import below_native_steps
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ def push_limit(plan: Node) -> Node:
     rebuilt_nodes: dict[bytes, Node] = {}
     unshared = set[bytes]()  # only nodes with a single consumer may be limited
     for node in nodes:
-        new = node.reading(tuple([rebuilt_nodes[source.digest] for source in node.inputs]))
+        new = node.with_inputs(tuple([rebuilt_nodes[source.digest] for source in node.inputs]))
         if isinstance(new, Slice):
             new = _limited_slice(new, unshared)
         elif isinstance(new, Sort | Collect | Limit):
@@ -66,28 +66,28 @@ def _limited(node: Any, unshared: Collection[bytes]) -> Node:
         return node  # type: ignore[no-any-return]
     if isinstance(below, Sort):
         top = msgspec.structs.replace(below, limit=max(1, min(node.limit, below.limit)))
-        return top if isinstance(node, Sort) else node.reading((top,))
-    limited_input = None if isinstance(node, Sort) else _first_of(below, node.limit, unshared)
-    return node if limited_input is None else node.reading((limited_input,))  # type: ignore[no-any-return]
+        return top if isinstance(node, Sort) else node.with_inputs((top,))
+    limited_input = None if isinstance(node, Sort) else _with_limit_pushed(below, node.limit, unshared)
+    return node if limited_input is None else node.with_inputs((limited_input,))  # type: ignore[no-any-return]
 
 
 def _limited_slice(node: Slice, unshared: Collection[bytes]) -> Node:
     """Returns a slice whose input sort has become a top-N, if only its first or last rows are needed."""
     if node.rows_read is not None:
-        first = _first_of(node.input, node.rows_read, unshared)
-        return node if first is None else node.reading((first,))
+        first = _with_limit_pushed(node.input, node.rows_read, unshared)
+        return node if first is None else node.with_inputs((first,))
     steps, sort = _one_by_one_steps(node.input, unshared)
     if node.start >= 0 or sort.digest not in unshared or type(sort) is not Order or not sort.columns:
         return node
     # After a shuffle, the reversed rows would arrive in logical order, and ties would differ from the full sort.
-    if not isinstance(before_steps(sort.input), Table) or not all(map(_only_selects, steps)):
+    if not isinstance(below_native_steps(sort.input), Table) or not all(map(_only_selects, steps)):
         return node
     # The last rows of a stable sort are the first ones of the opposite sort of the reversed input.
     backward = Slice(sort.input, is_reversed=True, columns=sort.columns)
     opposite = tuple([(name, not descends) for name, descends in sort.by])
     top = FirstOfOrder(input=backward, by=opposite, names=sort.names, columns=sort.columns, limit=-node.start)
     last = on_top_of(Slice(top, 0, -node.start, is_reversed=True, columns=sort.columns), steps)
-    return last if node.stop is None and not node.is_reversed else node.reading((last,))
+    return last if node.stop is None and not node.is_reversed else node.with_inputs((last,))
 
 
 def _only_selects(step: Node) -> bool:
@@ -98,13 +98,13 @@ def _only_selects(step: Node) -> bool:
 def _one_by_one_steps(node: Node, unshared: Collection[bytes]) -> tuple[list[Node], Node]:
     """Returns the unshared one-to-one steps that end at ``node``, last step first, and the node below them."""
     steps = []
-    while node.digest in unshared and _is_one_by_one(node):
+    while node.digest in unshared and _is_one_to_one(node):
         steps.append(node)
         node = node.inputs[0]
     return steps, node
 
 
-def _first_of(node: Node, limit: int, unshared: Collection[bytes]) -> Node | None:
+def _with_limit_pushed(node: Node, limit: int, unshared: Collection[bytes]) -> Node | None:
     """Returns the plan with ``limit`` pushed into a sort, slice or row index below it, or None if there is none."""
     steps, node = _one_by_one_steps(node, unshared)
     if node.digest in unshared and isinstance(node, Slice):
@@ -131,7 +131,7 @@ def _first_of_slice(node: Slice, limit: int) -> Slice:
     return msgspec.structs.replace(node, stop=stop)
 
 
-def _is_one_by_one(node: Node) -> bool:
+def _is_one_to_one(node: Node) -> bool:
     """Whether a step outputs exactly one element for each input element, in order."""
     if isinstance(node, Apply):
         return node.kind in ("map", "key_by") and node.hooks == Hooks()

@@ -12,7 +12,7 @@ from collections import Counter
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.rows.group_layout import has_series
-from mrcore.plan.joins import renamed
+from mrcore.plan.joins import right_output_names
 from mrcore.plan.nodes import (
     Cached,
     GroupBy,
@@ -79,7 +79,7 @@ def partition_loop_inputs(plan: Node) -> Node:
         if (choice := choice_by_join.get(node.digest)) is not None:
             assert choice.join.columns is not None
             inputs[choice.side] = Materialized(inputs[choice.side], choice.join.columns[choice.side], choice.by)
-        new = node.reading(tuple(inputs))
+        new = node.with_inputs(tuple(inputs))
         if isinstance(new, GroupBy) and node.digest in affected_groups and node.digest in unordered:
             new = UnorderedGroupBy(new.input, new.by, new.aggregates, new.columns, new.shown)
         rebuilt_nodes[node.digest] = new
@@ -108,7 +108,7 @@ def _candidates(group: Node, readers: Counter[bytes]) -> Iterator[_Candidate]:
         elif isinstance(node, Join) and node.columns is not None and node.how not in ("right", "outer"):
             left, right = [[column.name for column in columns] for columns in node.columns]
             if node.how == "inner" and not node.held:
-                input_names = dict(renamed(node, left, right))
+                input_names = dict(right_output_names(node, left, right))
                 yield from _candidate(node, 1, [input_names[name] for name in names if name in input_names])
             names = [name for name in names if name in left]
             yield from _candidate(node, 0, names)

@@ -15,7 +15,15 @@ from msgspec.structs import replace
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expressions import Col
 from mrcore.formats.arrow.arrow_library import import_pyarrow
-from mrcore.formats.arrow.arrow_types import PLAIN, STORED, TEXT, holds, is_spelled, name_of, output_type
+from mrcore.formats.arrow.arrow_types import (
+    PLAIN,
+    STORED,
+    TEXT,
+    is_valid_output_type,
+    is_formatted_as_text,
+    name_of,
+    output_type,
+)
 from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.discovery.paths import messages_of
 from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar
@@ -62,7 +70,7 @@ def with_output_types(end: Write, *, is_shared: bool = False) -> Write:
         texts = {
             column.name
             for column in columns
-            if column.type == "json" and column.name not in lists and not is_spelled(column)
+            if column.type == "json" and column.name not in lists and not is_formatted_as_text(column)
         }
         return replace(
             end, columns=tuple([replace(column, arrow="") if column.name in texts else column for column in columns])
@@ -93,7 +101,8 @@ def _typed(column: Column, field: Field, json_types: JsonTypes) -> Column:
     arrow_type = arrow_type_of(field.lineage, json_types)
     if arrow_type is not None and column.type == "json":
         return replace(column, arrow=name_of(arrow_type, ""))
-    if arrow_type is not None and holds(arrow_type, column.type):  # a join may have converted ints to floats
+    # A join may have converted ints to floats.
+    if arrow_type is not None and is_valid_output_type(arrow_type, column.type):
         return replace(column, arrow=name_of(arrow_type, column.type))
     return replace(column, arrow=TEXT if is_from_json else "")
 

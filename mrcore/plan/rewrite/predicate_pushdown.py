@@ -179,7 +179,7 @@ class _Pushdown:
                     reader = None if isinstance(node, nodes.Join) else (node.digest, index)
                     inputs[index] = _filtered(inputs[index], pushed_below[node][index], reader)
             is_removed = node in removed_filters or isinstance(node, PartitionsBegin | PartitionsEnd)
-            rebuilt[node] = _filtered(inputs[0] if is_removed else node.reading(tuple(inputs)), stopped_above[node])
+            rebuilt[node] = _filtered(inputs[0] if is_removed else node.with_inputs(tuple(inputs)), stopped_above[node])
         return rebuilt[self._nodes[-1]]
 
     def _predicates_of(self, where: nodes.Where) -> list[_Predicate] | None:
@@ -225,13 +225,13 @@ class _Pushdown:
         stopped: list[_Predicate] = []
         routes = self._routes(node) if pending and None not in map(schema_of, (node, *node.inputs)) else []
         for predicate in pending:
-            if not (self._may_move(predicate, stopped) and _send(predicate, routes, pushed)):
+            if not (self._may_move(predicate, stopped) and _push_along_routes(predicate, routes, pushed)):
                 stopped.append(predicate)
         if isinstance(node, PartitionsEnd) and pending:
             on_keys = self._on_partitions.setdefault(node.label, [])
             copy_route = _key_route(node, node.keys)._replace(is_exact=False)
             for predicate in pending:
-                _send(predicate, [copy_route], [on_keys])
+                _push_along_routes(predicate, [copy_route], [on_keys])
         if isinstance(node, nodes.Join):
             for side, term in self._inferred_across(node):
                 if len(pushed[side]) < PENDING_MAX and all(term != predicate.term for predicate in pushed[side]):
@@ -313,14 +313,18 @@ class _Pushdown:
             routes = [_Route(0, left_columns.get, drops_values=join.how != "left")]
         else:
             left_values = {name: column for name, column in left_columns.items() if name not in join.left_on}
-            routes = [_Route(0, left_values.get, False, _rejects_nulls), self._across(join, 0, left_keys)]
+            routes = [_Route(0, left_values.get, False, _rejects_nulls), self._equal_key_route(join, 0, left_keys)]
         if join.how in _KEEP_RIGHT_ROWS:
-            with_keys = self._across(join, 1, right_keys | right_columns)
+            with_keys = self._equal_key_route(join, 1, right_keys | right_columns)
             exact = [with_keys._replace(is_exact=True), _Route(1, right_columns.get)]
             return [*routes, *[route._replace(drops_values=join.how != "right") for route in exact]]
-        return [*routes, _Route(1, right_columns.get, False, _rejects_nulls), self._across(join, 1, right_keys)]
+        return [
+            *routes,
+            _Route(1, right_columns.get, False, _rejects_nulls),
+            self._equal_key_route(join, 1, right_keys),
+        ]
 
-    def _across(self, join: nodes.Join, side: int, sources: dict[str, Col]) -> _Route:
+    def _equal_key_route(self, join: nodes.Join, side: int, sources: dict[str, Col]) -> _Route:
         """Returns an inexact route that applies a predicate on join keys to the matching keys of input ``side``.
 
         That input may have a different value range, or zeros of a different sign, so the predicate is checked again.
@@ -338,17 +342,17 @@ class _Pushdown:
 
         Only sides whose unmatched rows are dropped qualify.
         """
-        from mrcore.plan.joins import SPARED
+        from mrcore.plan.joins import FILTERABLE_SIDES
 
         for side, role in enumerate(("left", "right")):
             # A filter would keep the joins of a loop from sharing the shuffle of their common input.
-            if role not in SPARED[join.how] or self._reader_counts[join.inputs[side]] > 1:
+            if role not in FILTERABLE_SIDES[join.how] or self._reader_counts[join.inputs[side]] > 1:
                 continue
             rows = join.inputs[1 - side]
             keys = _partner_keys(join, 1 - side)  # by their names in ``rows``
             for _ in range(INFERENCE_STEPS_MAX):
                 if isinstance(rows, nodes.Where):
-                    terms = map(self._across(join, side, keys).translate, conjuncts(rows.condition))
+                    terms = map(self._equal_key_route(join, side, keys).translate, conjuncts(rows.condition))
                     other = join.inputs[side]
                     yield from [
                         (side, term) for term in terms if term is not None and self._prover.is_pure(term, other)
@@ -389,7 +393,7 @@ def _is_pure_comparison(predicate: _Predicate) -> bool:
     return predicate.effect is _Effect.NONE and only_compares(predicate.term, columns_in(predicate.term))
 
 
-def _send(predicate: _Predicate, routes: Sequence[_Route], pushed: list[list[_Predicate]]) -> bool:
+def _push_along_routes(predicate: _Predicate, routes: Sequence[_Route], pushed: list[list[_Predicate]]) -> bool:
     """Adds a predicate to the list of each input that it can reach. Returns whether it is no longer needed above."""
     routes = [route for route in routes if route.admits(predicate.effect)]
     is_replaced = False
@@ -440,11 +444,13 @@ def _columns_among(rows: Node, names: Iterable[str] | None = None, *, with_float
 
 def _right_columns(join: nodes.Join) -> dict[str, Col]:
     """Returns the columns that a join takes from its right side, by their names in its output."""
-    from mrcore.plan.joins import renamed
+    from mrcore.plan.joins import right_output_names
 
     if join.how in ("semi", "anti"):
         return {}
-    return {new: Col(old) for new, old in renamed(join, _columns_among(join.left), _columns_among(join.right))}
+    return {
+        new: Col(old) for new, old in right_output_names(join, _columns_among(join.left), _columns_among(join.right))
+    }
 
 
 def _partner_keys(join: nodes.Join, side: int) -> dict[str, Col]:

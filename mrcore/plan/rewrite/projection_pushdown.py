@@ -21,7 +21,7 @@ from mrcore.engine.operators.row_spec import RowAggregate, columns_used
 from mrcore.formats.row_form import Column
 from mrcore.plan import nodes, ordering
 from mrcore.plan.nodes import Node
-from mrcore.plan.properties import before_steps, columns_of, has_all_columns, schema_of
+from mrcore.plan.properties import below_native_steps, columns_of, has_all_columns, schema_of
 from mrcore.plan.rewrite.row_columns import only_drops_other_keys
 from mrcore.plan.rewrite.samples import draws_from_tables, nodes_below_samples
 from mrcore.plan.schemas import NO_COLUMNS
@@ -98,7 +98,7 @@ class ProjectionPushdown:
             for index, projection in enumerate(projections.get(node, ())):
                 inputs[index] = self._projected(inputs[index], projection, drops_other_keys=drops_other_keys)
             is_removed = step is not node and isinstance(step, nodes.Select) and step.keeps and not step.columns
-            rows = inputs[0] if is_removed else step.reading(tuple(inputs))
+            rows = inputs[0] if is_removed else step.with_inputs(tuple(inputs))
             rebuilt[node] = self._projected(rows, shared_projections.get(node))
         return rebuilt[self._nodes[-1]]
 
@@ -271,13 +271,13 @@ def _shows_stages(node: Node) -> bool:
 
 def _follows_join(step: nodes.InWindows | nodes.Clocked) -> bool:
     """Whether an event-time step reads the output of a join. Otherwise it is fused into the scan."""
-    below = before_steps(step.input)
+    below = below_native_steps(step.input)
     return _follows_join(below) if isinstance(below, nodes.Clocked) else isinstance(below, nodes.Join)
 
 
 def _required_of_sides(join: nodes.Join, names: Required, *, keeps_fields: bool) -> list[Required]:
     """Returns the columns that a join needs from its left and right inputs to output ``names``."""
-    from mrcore.plan.joins import renamed
+    from mrcore.plan.joins import right_output_names
 
     if join.how in ("semi", "anti"):
         return [None if names is None else names.union(join.left_on), set(join.right_on)]
@@ -286,7 +286,7 @@ def _required_of_sides(join: nodes.Join, names: Required, *, keeps_fields: bool)
     has_fields = not _are_columns(join, names)
     names = _with_outer_columns(join, names)
     left = column_names(join.left)
-    right_sources = {new: old for new, old in renamed(join, left, column_names(join.right)) if new in names}
+    right_sources = {new: old for new, old in right_output_names(join, left, column_names(join.right)) if new in names}
     # A right column has the suffix only as long as the left side has a column of its name.
     clashing_names = [old for new, old in right_sources.items() if new != old]
     left_names = names.intersection(left).union(clashing_names, join.left_on)

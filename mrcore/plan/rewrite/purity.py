@@ -155,14 +155,14 @@ def _group_definitions(groups: nodes.GroupBy, name: str) -> list[Expression]:
 
 def _join_definitions(join: nodes.Join, name: str) -> list[tuple[Expression, Node]]:
     """Returns the input column and side from which a join copies column ``name``, or ``[]`` if it is ambiguous."""
-    from mrcore.plan.joins import renamed
+    from mrcore.plan.joins import right_output_names
 
     left = _schema(join.left)
     if name in join.left_on and join.how in ("right", "outer"):  # either side may supply it, in a type of its own
         return []
     if name in left:
         return [(Col(name), join.left)]
-    return [(Col(old), join.right) for new, old in renamed(join, left, _schema(join.right)) if new == name]
+    return [(Col(old), join.right) for new, old in right_output_names(join, left, _schema(join.right)) if new == name]
 
 
 def _bounds_in_files(table: nodes.Table, name: str) -> Bounds:
@@ -234,10 +234,10 @@ def _analyze(expression: Expression, types: Mapping[str, str], bounds: Mapping[s
             return _Facts(kind, (leaf.object, leaf.object), is_pure=True)
         return _Facts(kind, bounds.get(leaf.name) or _TYPE_BOUNDS.get(kind), is_pure=True)
 
-    return fold(expression, of_leaf, _of_call)
+    return fold(expression, of_leaf, _analyze_call)
 
 
-def _of_call(call: Call, arguments: list[_Facts]) -> _Facts:
+def _analyze_call(call: Call, arguments: list[_Facts]) -> _Facts:
     """Returns the type, bounds and purity of a call, given those of its arguments."""
     operation = call.operation
     types = [argument.type for argument in arguments]

@@ -34,11 +34,11 @@ def in_python(node: Node) -> Node:
         case nodes.Sort():
             limit = min(node.limit, sys.maxsize)  # must fit in a MessagePack integer
             largest = Builtin("aggregate", "MostFrequent" if node.checks_keys else "Largest", (limit,))
-            return _call(_of_all(node.input, largest), "flat_map", "value_of")
+            return _call(_aggregate_all(node.input, largest), "flat_map", "value_of")
         case nodes.SortLines():
             return _sorted_lines(node)
         case nodes.Size(input=nodes.Distinct() as distinct):  # only an approximate distinct() remains at this point
-            return _total(node, _of_all(distinct.input, Builtin("aggregate", "Estimate")))
+            return _total(node, _aggregate_all(distinct.input, Builtin("aggregate", "Estimate")))
         case nodes.Size():
             return _total(node, Group(_call(node.input, "map", "nothing_of"), _COUNT, partitions=1, early=True))
         case nodes.InSessions() | nodes.LateForSessions():
@@ -116,6 +116,6 @@ def _total(end: nodes.Size, count_pair: Node) -> Node:
     return nodes.Total(_call(count_pair, "map", "value_of"), number=end.number)
 
 
-def _of_all(elements: Node, aggregate: Builtin) -> Node:
+def _aggregate_all(elements: Node, aggregate: Builtin) -> Node:
     """Returns a dataset of one pair, whose value is the aggregate of all elements."""
     return Group(_call(elements, "key_by", "nothing"), aggregate, partitions=1, early=True)

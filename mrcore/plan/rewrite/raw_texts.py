@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from mrcore.formats.discovery.paths import like
+from mrcore.formats.discovery.paths import with_options_of
 from mrcore.plan.nodes import Node, Scan, Table, rebuild
 
 
@@ -23,6 +23,6 @@ def all_files(plan: Node) -> Node:
     def change(node: Node) -> Node:
         if not isinstance(node, Scan) or node.form is not None:
             return node
-        return msgspec.structs.replace(node, paths=like(node.paths, node.paths, all_files=True))
+        return msgspec.structs.replace(node, paths=with_options_of(node.paths, node.paths, all_files=True))
 
     return rebuild(plan, change)

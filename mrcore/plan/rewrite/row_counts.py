@@ -31,7 +31,7 @@ from mrcore.plan.nodes import (
     rebuild,
     walk,
 )
-from mrcore.plan.properties import before_steps, columns_of
+from mrcore.plan.properties import below_native_steps, columns_of
 
 _ALL = "all rows"  # the key of the group
 
@@ -66,7 +66,7 @@ def _are_made_natively(rows: Node) -> bool:
     stack = [rows]
     seen = set[bytes]()
     while stack:
-        producer = before_steps(stack.pop())
+        producer = below_native_steps(stack.pop())
         if isinstance(producer, Cache | Checkpoint) or (
             isinstance(producer, Union) and columns_of(producer) is not None
         ):

@@ -8,7 +8,7 @@ import msgspec
 
 from mrcore.engine.functions.builtins import Builtin
 from mrcore.engine.operators.row_shuffles import GroupTopN, KeyColumn, RowSort, ShuffleKey, SortMergeJoin, cells_among
-from mrcore.plan.joins import renamed
+from mrcore.plan.joins import right_output_names
 from mrcore.plan.nodes import Best, FirstOfOrder, Group, Join, Operate, Order, PositionOrder, Union, walk
 from mrcore.plan.properties import columns_of, schema_of
 
@@ -58,7 +58,7 @@ def join_operator_of(node: Join) -> SortMergeJoin:
         names = tuple([column.name for column in columns])
         keys.append(ShuffleKey(role, by, names, columns if is_whole else (), cells=cells_among(columns)))
     left, right = keys
-    right_columns = () if node.how in ("semi", "anti") else renamed(node, left.names, right.names)
+    right_columns = () if node.how in ("semi", "anti") else right_output_names(node, left.names, right.names)
     return SortMergeJoin(node.how, left, right, right_columns, node.suffix, node.first, node.is_unordered)
 
 

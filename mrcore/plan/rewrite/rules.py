@@ -9,7 +9,7 @@ from mrcore.engine.operators import row_spec
 from mrcore.engine.operators.row_spec import RowStep
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node, walk
-from mrcore.plan.properties import maker_of, partitioned_by
+from mrcore.plan.properties import producer_of, partitioned_by
 from mrcore.plan.rewrite.limits import push_limit
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.plan.rewrite.samples import place_samples
@@ -19,9 +19,9 @@ def forget_times(plan: Node) -> Node:
     """Removes the ``with_time()`` and ``changes()`` nodes, which have no effect without windows or a stream."""
     if not any(isinstance(node, nodes.EventTime | nodes.Changes) for node in walk(plan)):
         return plan
-    from mrcore.plan.clocks import leave_out_repeats
+    from mrcore.plan.clocks import apply_event_deduplication
 
-    plan = leave_out_repeats(plan)
+    plan = apply_event_deduplication(plan)
     return nodes.rebuild(plan, lambda node: node.input if isinstance(node, nodes.EventTime | nodes.Changes) else node)
 
 
@@ -46,9 +46,9 @@ def prune(plan: Node) -> Node:
             return below
         if isinstance(node, nodes.Size) and isinstance(below, nodes.Group):
             if below.aggregate == nodes.Counting(1):
-                return node.reading((nodes.Distinct(below.input),))
+                return node.with_inputs((nodes.Distinct(below.input),))
             if isinstance(below.aggregate, nodes.Postings) and isinstance(below.input, nodes.Tokens):
-                return node.reading((nodes.Distinct(nodes.Tokens(below.input.input, below.input.keys)),))
+                return node.with_inputs((nodes.Distinct(nodes.Tokens(below.input.input, below.input.keys)),))
         return node
 
     pruned = nodes.rebuild(plan, change)
@@ -62,7 +62,7 @@ def skip_lines(plan: Node) -> Node:
         if isinstance(node, nodes.Tokens) and not node.keys.cross_lines:
             lines = node.input
             if isinstance(lines, nodes.Tokens) and lines.keys == nodes.LINES and not lines.document:
-                return node.reading(lines.inputs)
+                return node.with_inputs(lines.inputs)
         return node
 
     return nodes.rebuild(plan, change)
@@ -92,7 +92,7 @@ def read_column(plan: Node) -> Node:
         text_column = next((field for field in (*table.columns, *table.inner) if field.name == column_name), None)
         if text_column is None or text_column.type != "string":
             return node
-        return node.reading((nodes.Scan(table.paths, "utf-8", table.raw, table.form, text_column, table.cut),))
+        return node.with_inputs((nodes.Scan(table.paths, "utf-8", table.raw, table.form, text_column, table.cut),))
 
     return nodes.rebuild(plan, change)
 
@@ -126,7 +126,7 @@ def absorb_row_steps(plan: Node) -> Node:
         if not is_native or not isinstance(below, nodes.Table) or below.steps:
             return node
         fused_steps = row_spec.with_last_named((*below.columns, *below.inner), steps[::-1])
-        return node.reading((msgspec.structs.replace(below, steps=fused_steps),))
+        return node.with_inputs((msgspec.structs.replace(below, steps=fused_steps),))
 
     return nodes.rebuild(plan, change)
 
@@ -138,7 +138,7 @@ def keep_partitions(plan: Node) -> Node:
         if isinstance(node, nodes.Distinct) and partitioned_by(node.input) == "element":
             return node.input
         if isinstance(node, nodes.Group) and partitioned_by(node.input) == "key":
-            producer = maker_of(node.input)
+            producer = producer_of(node.input)
             is_count = isinstance(producer, nodes.Group) and isinstance(producer.aggregate, nodes.Counting)
             has_no_options = nodes.Group(node.input, node.aggregate) == node
             if is_count and has_no_options and _keeps_one(node.aggregate):
@@ -166,7 +166,7 @@ def keeps_all(aggregate: object) -> bool:
     return isinstance(aggregate, Collect | Late) or (isinstance(aggregate, Quantile) and not aggregate.approx)
 
 
-def lift(plan: Node) -> Node:
+def enable_combiners(plan: Node) -> Node:
     """Returns a plan whose map tasks pre-aggregate before the shuffle, wherever an aggregate or combiner allows."""
 
     def change(node: Node) -> Node:
@@ -187,5 +187,5 @@ RULES = (
     absorb_row_steps,
     push_limit,
     keep_partitions,
-    lift,
+    enable_combiners,
 )

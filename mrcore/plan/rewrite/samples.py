@@ -31,7 +31,7 @@ from mrcore.plan.nodes import (
     on_top_of,
     walk,
 )
-from mrcore.plan.properties import maker_of
+from mrcore.plan.properties import producer_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -50,7 +50,7 @@ def place_samples(plan: Node) -> Node:
     sample_depths: dict[bytes, int] = {}
     for node in nodes:
         depth = max([sample_depths[source.digest] for source in node.inputs], default=0)
-        new = node.reading(tuple([rebuilt_nodes[source.digest] for source in node.inputs]))
+        new = node.with_inputs(tuple([rebuilt_nodes[source.digest] for source in node.inputs]))
         if isinstance(node, Sample):
             seed = xxh3_64_intdigest(b"%d %d" % (node.seed, depth))
             new = _sampled(new.inputs[0], Sampling(node.fraction, seed))
@@ -93,38 +93,40 @@ def _sampled(node: Node, sample: Sampling) -> Node:
             stack += missing
         elif (current := stack.pop()).digest not in results:
             sampled_branches = tuple([results[branch.digest] for branch in branches])
-            results[current.digest] = current.reading(sampled_branches) if branches else _of_branch(current, sample)
+            results[current.digest] = (
+                current.with_inputs(sampled_branches) if branches else _sample_branch(current, sample)
+            )
     return results[node.digest]
 
 
-def _of_branch(node: Node, sample: Sampling) -> Node:
+def _sample_branch(node: Node, sample: Sampling) -> Node:
     """Returns a plan that samples a node by position if possible, and otherwise by content."""
-    by_position = _by_place(node, sample)
+    by_position = _sample_by_position(node, sample)
     if by_position is not None:
         return by_position
     from mrcore.engine.functions.row_functions import PairOf
     from mrcore.engine.functions.sampled import ByContent
 
-    producer = maker_of(node)
+    producer = producer_of(node)
     by_key = isinstance(producer, Group) and producer.reduce is None
     by_key |= isinstance(producer, Apply) and isinstance(producer.code, PairOf)
     return Apply(node, "filter", ByContent(sample, by_key=by_key))
 
 
-def _by_place(node: Node, sample: Sampling) -> Node | None:
+def _sample_by_position(node: Node, sample: Sampling) -> Node | None:
     """Returns a plan that samples the elements by their file positions, or None if they have no positions."""
     from mrcore.engine.functions.sampled import ByPlace
 
     steps = []
     while isinstance(node, _PASSED) or (isinstance(node, Apply) and node.kind in ("map", "filter", "key_by")):
-        if _hooks(node):
+        if _has_hooks(node):
             return None
         steps.append(node)
         node = node.input
     if type(node) is Table:
         fields = {name: getattr(node, name) for name in node.__struct_fields__ if name != "digest"}
         return on_top_of(SampledTable(**fields, sample=sample), steps)
-    source = node if _is_source(node) or _is_sampled(node) else _apart(node)
+    source = node if _is_source(node) or _is_sampled(node) else _unshared_copy(node)
     return None if source is None else on_top_of(Apply(source, "map_record", ByPlace(sample)), steps)
 
 
@@ -144,7 +146,7 @@ def _is_sampled(node: Node) -> bool:
     return isinstance(node, Apply) and isinstance(node.code, ByPlace)
 
 
-def _apart(node: Node) -> Node | None:
+def _unshared_copy(node: Node) -> Node | None:
     """Returns a private copy of a chain of steps from a source, or None if the chain loses file positions.
 
     The steps may emit several elements per record. A copy is needed because the output of a shared step is stored on
@@ -159,7 +161,7 @@ def _apart(node: Node) -> Node | None:
         passes |= isinstance(node, Apply) and node.kind not in ("map_record", "map_partitions")
         if isinstance(node, Tokens) and not node.document and not node.keys.cross_lines:
             steps.append(Apply(node.input, "flat_map", TokensOf(node.keys)))
-        elif (passes or _is_sampled(node)) and not _hooks(node):
+        elif (passes or _is_sampled(node)) and not _has_hooks(node):
             steps.append(node)
         else:
             return None
@@ -167,6 +169,6 @@ def _apart(node: Node) -> Node | None:
     return on_top_of(Apply(node, "filter", Apart()), steps)
 
 
-def _hooks(node: Node) -> bool:
+def _has_hooks(node: Node) -> bool:
     """Whether a node has a ``setup`` or ``teardown`` hook."""
     return getattr(node, "hooks", Hooks()) != Hooks()

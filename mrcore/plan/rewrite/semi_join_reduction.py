@@ -19,8 +19,8 @@ from mrcore.engine.expr.expressions import Col, columns_in
 from mrcore.engine.operators.row_spec import columns_used
 from mrcore.formats.row_form import Columnar
 from mrcore.plan import nodes
-from mrcore.plan.joins import SPARED
-from mrcore.plan.ordering import shows_arrival_order
+from mrcore.plan.joins import FILTERABLE_SIDES
+from mrcore.plan.ordering import depends_on_arrival_order
 from mrcore.plan.properties import can_materialize, columns_of, has_all_columns
 from mrcore.plan.rewrite.join_context import expressions_of
 from mrcore.plan.schemas import unused_name
@@ -66,12 +66,12 @@ def reduce_aggregations(context: JoinContext) -> Node:
     """Returns the plan with semi joins added where they pay off. The caller must run ``state_columns()`` on it."""
     rebuilt: dict[bytes, Node] = {}
     for position, node in enumerate(context.nodes):
-        rebuilt[node.digest] = node.reading(tuple([rebuilt[source.digest] for source in node.inputs]))
+        rebuilt[node.digest] = node.with_inputs(tuple([rebuilt[source.digest] for source in node.inputs]))
         # A broadcast join's right input is small, and its left one must not be stored.
         if not isinstance(node, nodes.Join) or node.held or node.maintain_order or any(node.floats):
             continue
         for side, role in ((1, "right"), (0, "left")):
-            if role not in SPARED.get(node.how, ()) or not context.may_join_otherwise(node.inputs[1 - side]):
+            if role not in FILTERABLE_SIDES.get(node.how, ()) or not context.may_replan_input(node.inputs[1 - side]):
                 continue
             reducible = find_reducible(node.inputs[side], _keys_of(node, side), context)
             if reducible is None:
@@ -97,7 +97,7 @@ def find_reducible(rows: Node, keys: Iterable[str], context: JoinContext) -> Red
             names = {key: source.name for key, source in sources.items() if isinstance(source, Col)}
         steps.append(rows)
         rows = rows.input
-    if type(rows) is not nodes.GroupBy or context.is_shared(rows) or shows_arrival_order(rows):
+    if type(rows) is not nodes.GroupBy or context.is_shared(rows) or depends_on_arrival_order(rows):
         return None
     types = _types_of(rows.input)
     names = {key: name for key, name in names.items() if name in rows.by and types.get(name, "float") != "float"}
@@ -195,7 +195,7 @@ def _reduced(
         keyed, _projected(other, [other_key]), (key_copy,), (other_key,), "semi", is_unordered=True
     )
     reduced_groups = nodes.on_top_of(replace(groups, input=matching_rows, columns=()), reducible.steps)
-    return join.reading((other, reduced_groups) if side else (reduced_groups, other))
+    return join.with_inputs((other, reduced_groups) if side else (reduced_groups, other))
 
 
 def _with_own_scan(rows: Node, used_names: Sequence[str], reader: bytes) -> Node:

@@ -14,7 +14,7 @@ from mrcore.plan import nodes
 from mrcore.plan.cardinality import Estimator
 from mrcore.plan.nodes import Node
 from mrcore.plan.ordering import nodes_with_hidden_order
-from mrcore.plan.properties import before_steps
+from mrcore.plan.properties import below_native_steps
 from mrcore.plan.rewrite.join_context import expressions_of
 from mrcore.plan.rewrite.projection_pushdown import column_names, selected
 from mrcore.plan.rewrite.semi_join_reduction import PrivateSelect
@@ -47,13 +47,13 @@ def copy_shared_joins(plan: Node) -> Node:
         inputs = [
             _copy_for(node, rebuilt[rows]) if rows.digest in digests_to_copy else rebuilt[rows] for rows in node.inputs
         ]
-        rebuilt[node] = node.reading(tuple(inputs))
+        rebuilt[node] = node.with_inputs(tuple(inputs))
     return rebuilt[plan]
 
 
 def _is_cheaper_to_repeat(rows: Node, readers: list[Node], estimator: Estimator) -> bool:
     """Whether running a shared join once per consumer is estimated to be cheaper than storing its rows."""
-    if not 1 < len(readers) <= READERS_MAX or not isinstance(before_steps(rows), nodes.Join):
+    if not 1 < len(readers) <= READERS_MAX or not isinstance(below_native_steps(rows), nodes.Join):
         return False
     tables = _scanned_tables(rows)
     if not tables or (row_count := estimator.rows(rows)) is None:

@@ -18,7 +18,13 @@ from msgspec.structs import replace
 
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
-from mrcore.plan.ordering import Required, delivered_order, required_of_inputs, required_orders, shows_arrival_order
+from mrcore.plan.ordering import (
+    Required,
+    delivered_order,
+    required_of_inputs,
+    required_orders,
+    depends_on_arrival_order,
+)
 from mrcore.plan.properties import columns_of, has_all_columns, is_native
 
 TYPE_CHECKING = False
@@ -40,13 +46,13 @@ def enforce_orders(plan: Node) -> Node:
         if isinstance(node, nodes.Join) and required[node.digest] is Required.NOTHING:
             rebuilt[node.digest] = replace(node, left=inputs[0], right=inputs[1], maintain_order="")
             continue
-        if shows_arrival_order(node) or (isinstance(node, nodes.Join) and not node.maintain_order):
+        if depends_on_arrival_order(node) or (isinstance(node, nodes.Join) and not node.maintain_order):
             input_orders = required_of_inputs(node, required[node.digest])
             inputs = [
                 _stored_in_order(rows) if input_order is Required.ARRIVAL else rows
                 for rows, input_order in zip(inputs, input_orders, strict=True)
             ]
-        rebuilt[node.digest] = node.reading(tuple(inputs))
+        rebuilt[node.digest] = node.with_inputs(tuple(inputs))
     return rebuilt[plan.digest]
 
 

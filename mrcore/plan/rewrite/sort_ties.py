@@ -19,7 +19,7 @@ from mrcore.formats.row_form import POSITION_BITS, POSITION_PATH, Column, Column
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
 from mrcore.plan.ordering import Required, has_unique_right_keys, required_orders
-from mrcore.plan.properties import before_steps, can_materialize, columns_of, has_all_columns
+from mrcore.plan.properties import below_native_steps, can_materialize, columns_of, has_all_columns
 from mrcore.plan.rewrite.join_order import has_large_input
 from mrcore.plan.rewrite.projection_pushdown import column_names, selected
 from mrcore.plan.schemas import unused_name
@@ -34,12 +34,12 @@ VISITS_MAX = 96  # nodes visited below one sort; bounds the number of new keys, 
 def break_sort_ties(plan: Node) -> Node:
     """Returns a bounded plan with tie-breaking keys added to its sorts. Must run before ``state_columns()``."""
     if isinstance(plan, nodes.Ends):  # each sink must write the same bytes as if it ran alone
-        return plan.reading(tuple(map(break_sort_ties, plan.inputs)))
+        return plan.with_inputs(tuple(map(break_sort_ties, plan.inputs)))
     plan_nodes = nodes.walk(plan)
     required = required_orders(plan_nodes)
     rebuilt: dict[Node, Node] = {}
     for node in plan_nodes:
-        new = node.reading(tuple([rebuilt[source] for source in node.inputs]))
+        new = node.with_inputs(tuple([rebuilt[source] for source in node.inputs]))
         # Leave a sort into part files unchanged, because its key also determines the file of each row.
         if type(new) is nodes.Order and required[node.digest] >= Required.ARRIVAL:
             new = _without_ties(new)
@@ -49,14 +49,14 @@ def break_sort_ties(plan: Node) -> Node:
 
 def _without_ties(sort: nodes.Order) -> Node:
     """Returns the sort with temporary tie-breaking keys, or unchanged if the rule does not apply."""
-    ordered = _nodes_to_free(sort.input)
+    ordered = _order_defining_nodes(sort.input)
     if not ordered:
         return sort
     rows, tie_keys = _Rewriter(ordered).run(sort.input)
     return selected(nodes.PositionOrder(rows, (*sort.by, *[(name, False) for name in tie_keys])), column_names(sort))
 
 
-def _nodes_to_free(rows: Node) -> list[Node]:
+def _order_defining_nodes(rows: Node) -> list[Node]:
     """Returns the nodes that determine the order of ``rows``, or ``[]`` if the rule cannot apply or does not pay."""
     visited = [rows]
     for node in visited:  # breadth first: the list grows during the loop
@@ -122,7 +122,7 @@ class _Keyed(NamedTuple):
 
 
 class _Rewriter:
-    """Adds tie-breaking columns to the nodes that :func:`_nodes_to_free` has found."""
+    """Adds tie-breaking columns to the nodes that :func:`_order_defining_nodes` has found."""
 
     def __init__(self, ordered: list[Node]) -> None:
         self._ordered = set(ordered)
@@ -140,10 +140,10 @@ class _Rewriter:
                     inputs[index] = keyed[source]
                 keyed[node] = self._with_keys(node, inputs)
             # Reuse the keyed version, so that the join still runs only once.
-            if node in self._ordered and isinstance(before_steps(node), nodes.Join | nodes.Over):
+            if node in self._ordered and isinstance(below_native_steps(node), nodes.Join | nodes.Over):
                 unkeyed[node] = selected(keyed[node].rows, column_names(node))
             else:
-                unkeyed[node] = node.reading(tuple([unkeyed[source] for source in node.inputs]))
+                unkeyed[node] = node.with_inputs(tuple([unkeyed[source] for source in node.inputs]))
         return keyed[rows]
 
     def _with_keys(self, node: Node, inputs: list[_Keyed]) -> _Keyed:
@@ -154,7 +154,7 @@ class _Rewriter:
         if isinstance(node, nodes.Join) and not set(inputs[0].keys).isdisjoint(inputs[1].keys):
             renamed = self._copied(inputs[1].rows, list(map(Col, inputs[1].keys)))
             inputs[1] = _Keyed(selected(renamed.rows, [*column_names(node.right), *renamed.keys]), renamed.keys)
-        rows = node.reading(tuple([source.rows for source in inputs]))
+        rows = node.with_inputs(tuple([source.rows for source in inputs]))
         keys = tuple([name for source in inputs for name in source.keys])
         if isinstance(rows, nodes.Join | nodes.GroupBy | nodes.Best):
             rows, own_keys = self._copied(rows, _sort_key_of(rows))

@@ -16,8 +16,8 @@ from mrcore.engine.keyed.steps import IntervalJoin
 from mrcore.formats.row_form import Column
 from mrcore.plan import nodes
 from mrcore.plan.clocks import JOINS_IN_ORDER, is_window
-from mrcore.plan.json_keys import may_have_more
-from mrcore.plan.ordering import shows_arrival_order
+from mrcore.plan.json_keys import may_have_extra_keys
+from mrcore.plan.ordering import depends_on_arrival_order
 from mrcore.plan.properties import columns_of, has_all_columns, schema_of
 from mrcore.plan.rewrite.projection_pushdown import column_names, selected
 from mrcore.plan.schemas import NO_COLUMNS
@@ -33,7 +33,7 @@ def in_stream_order(rows: nodes.Node) -> nodes.Node:
         steps.append(rows)
         rows = rows.inputs[0]
     if isinstance(rows, nodes.Union):
-        rows = rows.reading(tuple([in_stream_order(branch) for branch in rows.branches]))
+        rows = rows.with_inputs(tuple([in_stream_order(branch) for branch in rows.branches]))
     elif isinstance(rows, nodes.Keyed) and isinstance(rows.step, IntervalJoin):
         # A pair is emitted with the later of its two rows. That time is not an output column, so sorting cannot help.
         rows = replace(rows, is_serial=True)
@@ -42,7 +42,7 @@ def in_stream_order(rows: nodes.Node) -> nodes.Node:
     for step in reversed(steps):
         if isinstance(step, nodes.Join):
             step = replace(step, maintain_order="left")
-        rows = step.reading((rows, *step.inputs[1:]))
+        rows = step.with_inputs((rows, *step.inputs[1:]))
     return rows
 
 
@@ -62,7 +62,7 @@ def for_upsert(rows: nodes.Node) -> nodes.Node:
         return in_stream_order(rows)
     packed = _packed(base, 0)
     for number, step in enumerate(reversed(steps), 1):
-        packed = step.reading((packed, *[_packed(right, number) for right in step.inputs[1:]]))
+        packed = step.with_inputs((packed, *[_packed(right, number) for right in step.inputs[1:]]))
     packed = in_stream_order(packed)
     columns = columns_of(rows) or ()
     checks = [
@@ -77,7 +77,7 @@ def for_upsert(rows: nodes.Node) -> nodes.Node:
 
 def _packed(rows: nodes.Node, number: int) -> nodes.Node:
     """Returns a plan with any extra JSON keys packed into a text column, whose name ends with ``number``."""
-    if may_have_more(rows):
+    if may_have_extra_keys(rows):
         rows = nodes.Apply(
             rows, "map", KeysAsText((*(columns_of(rows) or ()), Column(f"{_OTHER_KEYS} {number}", "string")))
         )
@@ -89,5 +89,5 @@ def _follows_first_input(node: nodes.Node) -> bool:
     if isinstance(node, nodes.Join):
         return node.how in JOINS_IN_ORDER and node.maintain_order != "right"
     if isinstance(node, nodes.GroupBy):  # a window puts its own input in order
-        return shows_arrival_order(node) and not is_window(node)
+        return depends_on_arrival_order(node) and not is_window(node)
     return isinstance(node, _KEEPS_ORDER)

@@ -47,7 +47,7 @@ from mrcore.plan.nodes import (
     rebuild,
     walk,
 )
-from mrcore.plan.properties import before_steps, can_materialize, columns_of, has_all_columns, is_native
+from mrcore.plan.properties import below_native_steps, can_materialize, columns_of, has_all_columns, is_native
 
 _OF_BOTH_TIERS = Tokens | Group | GroupBy | Distinct | Sort | SortLines | Size | InSessions | LateForSessions
 _MAKES_ROWS = Where | Select | Explode | Join | Order | Best | Union
@@ -81,9 +81,9 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
 
             return plan_row_shuffle(node, mixed)
         if isinstance(node, SortBy | CoGroup | Enumerate | Reduce):
-            from mrcore.plan.rewrite.element_shuffles import expanded
+            from mrcore.plan.rewrite.element_shuffles import expand_element_shuffle
 
-            return expanded(node)
+            return expand_element_shuffle(node)
         if isinstance(node, Over):
             from mrcore.plan.rewrite.over_encodings import with_native_columns
 
@@ -114,16 +114,18 @@ def _materialize_shared(plan: Node) -> Node:
     readers = Counter(below.digest for node in nodes for below in node.inputs)
     shared = {node.digest for node in nodes if readers[node.digest] > 1 and isinstance(node, _MAKES_ROWS)}
     branches = [branch for node in nodes if isinstance(node, Union) and columns_of(node) for branch in node.branches]
-    shared |= {branch.digest for branch in branches if isinstance(before_steps(branch), Join | Order | Best)}
+    shared |= {branch.digest for branch in branches if isinstance(below_native_steps(branch), Join | Order | Best)}
     limits = {node.digest for node in nodes if isinstance(node, Limit | RowIndex)}
     # Event time must know each row's input file.
     if not (shared or limits) or any(isinstance(node, Clocked) for node in nodes):
         return plan
     rebuilt: dict[bytes, Node] = {}
     for node in nodes:
-        new = node.reading(tuple([rebuilt[child.digest] for child in node.inputs]))
+        new = node.with_inputs(tuple([rebuilt[child.digest] for child in node.inputs]))
         should_materialize = (
-            (node.digest in shared or node.digest in limits) and has_all_columns(node) and not _is_filtered(node)
+            (node.digest in shared or node.digest in limits)
+            and has_all_columns(node)
+            and not _has_passed_through_python(node)
         )
         if isinstance(new, Limit | RowIndex) and not has_all_columns(node):
             new = _with_other_keys(new, node.inputs[0])
@@ -141,7 +143,9 @@ def _materialize_shared(plan: Node) -> Node:
 def _with_other_keys(node: Limit | RowIndex, rows: Node) -> Node:
     """Returns a limit or row index over JSON rows that carries their extra keys in an additional column."""
     columns = columns_of(rows)
-    is_scanned = isinstance(before_steps(rows), Table) if isinstance(node, Limit) else not _is_filtered(rows)
+    is_scanned = (
+        isinstance(below_native_steps(rows), Table) if isinstance(node, Limit) else not _has_passed_through_python(rows)
+    )
     if not (columns and is_scanned and can_materialize(columns)):
         return node
     from mrcore.engine.operators.row_conversions import PackOtherKeys, RestoreOtherKeys
@@ -153,7 +157,7 @@ def _with_other_keys(node: Limit | RowIndex, rows: Node) -> Node:
 
 
 @cached_in_nodes()
-def _is_filtered(node: Node) -> bool:
+def _has_passed_through_python(node: Node) -> bool:
     """Whether the rows have passed through a Python function, which may have modified them."""
     if isinstance(node, Apply):
         from mrcore.engine.functions.known_columns import KnownColumns
@@ -161,4 +165,6 @@ def _is_filtered(node: Node) -> bool:
 
         if not isinstance(node.code, KnownColumns | KeysAsText):  # these two only drop or pack extra JSON keys
             return not getattr(node.code, "is_implied", False)
-    return isinstance(node, SortBy) or (not isinstance(node, GroupBy) and any(map(_is_filtered, node.inputs)))
+    return isinstance(node, SortBy) or (
+        not isinstance(node, GroupBy) and any(map(_has_passed_through_python, node.inputs))
+    )

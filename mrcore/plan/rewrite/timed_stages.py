@@ -11,12 +11,12 @@ from msgspec.structs import replace
 from mrcore.engine.column_names import TIMES
 from mrcore.engine.operators import row_spec
 from mrcore.plan import nodes
-from mrcore.plan.clocks import is_window, known_only
+from mrcore.plan.clocks import is_window, select_known_columns
 from mrcore.plan.properties import (
-    before_steps,
+    below_native_steps,
     can_materialize,
     columns_of,
-    groups_left_rows,
+    can_group_materialized_rows,
     has_all_columns,
     schema_of,
 )
@@ -30,8 +30,8 @@ def materialize_around_times(plan: Node) -> Node:
     """Returns a plan that materializes rows with event times before a join, and joined rows before a window."""
 
     def change(node: Node) -> Node:
-        if isinstance(node, nodes.Join) and isinstance(before_steps(node.left), nodes.Clocked):
-            return node.reading((_materialized(node.left), node.right))
+        if isinstance(node, nodes.Join) and isinstance(below_native_steps(node.left), nodes.Clocked):
+            return node.with_inputs((_materialized(node.left), node.right))
         if not isinstance(node, nodes.GroupBy) or not is_window(node):
             return node
         return _sessions_of_files(node) if isinstance(node.input, nodes.InSessions) else _windows_of_files(node)
@@ -43,7 +43,7 @@ def _windows_of_files(groups: nodes.GroupBy) -> Node:
     """Returns a windowed aggregation whose input, if a union or shuffled join, is materialized where possible."""
     steps: list[Node] = [groups.input]
     below = groups.input.inputs[0]
-    while before_steps(below) not in (None, below) or isinstance(below, nodes.Clocked):
+    while below_native_steps(below) not in (None, below) or isinstance(below, nodes.Clocked):
         steps.append(below)
         below = below.inputs[0]
     schema = schema_of(below)
@@ -52,7 +52,7 @@ def _windows_of_files(groups: nodes.GroupBy) -> Node:
     has_times = TIMES[0] in (schema or ())
     is_shuffled = isinstance(below, nodes.Join) and not below.held
     if (has_times and isinstance(below, nodes.Union)) or (is_shuffled and (has_times or not _shows_order(groups))):
-        return groups.reading((nodes.on_top_of(_materialized(_without_other_keys(below)), steps),))
+        return groups.with_inputs((nodes.on_top_of(_materialized(_without_other_keys(below)), steps),))
     return groups
 
 
@@ -61,18 +61,20 @@ def _sessions_of_files(groups: nodes.GroupBy) -> Node:
     sessions = groups.input
     assert isinstance(sessions, nodes.InSessions)
     rows = _materialized(sessions.input)
-    has_operator = isinstance(before_steps(sessions.input), nodes.Keyed | nodes.GroupBy | nodes.Join | nodes.Union)
-    if rows is sessions.input or not has_operator or _shows_order(groups) or not groups_left_rows(groups):
+    has_operator = isinstance(
+        below_native_steps(sessions.input), nodes.Keyed | nodes.GroupBy | nodes.Join | nodes.Union
+    )
+    if rows is sessions.input or not has_operator or _shows_order(groups) or not can_group_materialized_rows(groups):
         return groups
     step = row_spec.Sessions(sessions.by, sessions.gap, sessions.grace, sessions.close_delay)
-    return groups.reading((nodes.Operate(rows, step),))
+    return groups.with_inputs((nodes.Operate(rows, step),))
 
 
 def _without_other_keys(rows: Node) -> Node:
     """Returns a join with extra JSON keys dropped from its inputs, since an aggregation cannot read them."""
     if not isinstance(rows, nodes.Join):
         return rows
-    join = rows.reading(tuple(map(known_only, rows.inputs)))
+    join = rows.with_inputs(tuple(map(select_known_columns, rows.inputs)))
     return replace(join, whole=(True, True)) if has_all_columns(join) else rows
 
 

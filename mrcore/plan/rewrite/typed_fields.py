@@ -48,7 +48,7 @@ def _with_parsed_fields(node: nodes.Node) -> nodes.Node:
     # No projection may separate a window from its aggregation.
     if not parsed_columns or isinstance(node.input, _WINDOWS):
         return node
-    return node.reading((nodes.Select(node.input, parsed_columns, keeps=True),))
+    return node.with_inputs((nodes.Select(node.input, parsed_columns, keeps=True),))
 
 
 @nodes.cached_in_nodes()

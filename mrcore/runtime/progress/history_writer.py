@@ -26,7 +26,7 @@ from mrcore.executors.local.worker_slot import JobRecorder
 from mrcore.net.process_clock import process_clock
 from mrcore.plan.options import ClusterPlace
 from mrcore.runtime.progress.usage import Usage
-from mrcore.runtime.trace.context import is_sampled, named_resource, names_collector
+from mrcore.runtime.trace.context import is_sampled, resource_attributes_from_env, is_collector_configured
 from mrcore.storage.job_history.history_files import new_id
 
 TYPE_CHECKING = False
@@ -55,7 +55,7 @@ class _NoRecord(JobRecorder):
     def now_ns(self) -> int:
         return time.monotonic_ns() - self._began_ns
 
-    def say(self, event: str, /, **fields: object) -> None:
+    def log_event(self, event: str, /, **fields: object) -> None:
         pass
 
     def progress(self, **fields: object) -> None:
@@ -78,7 +78,7 @@ class HistoryWriter(JobRecorder):
         self._usage: Usage | None = None
         self._is_over = False
         self._printed = 0  # characters printed by user functions on a cluster
-        self._coming: dict[tuple[str, int], StageBegan] = {}  # stages without an attempt so far
+        self._pending_stages: dict[tuple[str, int], StageBegan] = {}  # stages without an attempt so far
 
     def begin(self, about: Mapping[str, object], parent: Parent | None, *, is_local: bool = False) -> None:
         """Writes the first event, with the attributes common to all spans, and starts the trace export if enabled.
@@ -99,10 +99,10 @@ class HistoryWriter(JobRecorder):
             "name": about.get("name"),
             "host": os.uname().nodename,
             "pid": os.getpid(),
-            "resource": named_resource(),
+            "resource": resource_attributes_from_env(),
         }
-        self._say("trace", **{name: value for name, value in fields.items() if value})
-        if self.trace[2] and names_collector():
+        self._write_event("trace", **{name: value for name, value in fields.items() if value})
+        if self.trace[2] and is_collector_configured():
             from mrcore.runtime.trace.export import start_export
 
             self._export = start_export(job, fields)
@@ -113,7 +113,7 @@ class HistoryWriter(JobRecorder):
     def _measure(self, *, is_last: bool = False) -> None:
         """Writes a sample of CPU time and memory, if one is due."""
         if self._usage is not None and (sample := self._usage.sample(self._record.now_ns(), is_last=is_last)):
-            self._say("usage", **sample)
+            self._write_event("usage", **sample)
             self._record.progress(cpu_s=self._usage.cpu_s, memory_peak=self._usage.memory_peak)
 
     def end(self, error: BaseException | None) -> None:
@@ -122,7 +122,7 @@ class HistoryWriter(JobRecorder):
         self._usage = None
         if isinstance(error, Exception):
             outcome = "cancelled" if isinstance(error, JobCancelledError) else "failed"
-            self._say("ended", outcome=outcome, error=str(error), error_type=type(error).__name__)
+            self._write_event("ended", outcome=outcome, error=str(error), error_type=type(error).__name__)
         else:
             if error is None:
                 outcome = "succeeded"
@@ -130,7 +130,7 @@ class HistoryWriter(JobRecorder):
                 outcome = "detached"
             else:
                 outcome = "interrupted"
-            self._say("ended", outcome=outcome)
+            self._write_event("ended", outcome=outcome)
         export = self._export
         self._export = None
         self._is_over = True
@@ -141,25 +141,25 @@ class HistoryWriter(JobRecorder):
         """Writes a job event to the history. The start of a stage is written only when its first attempt starts."""
         match event:
             case StageBegan():
-                self._coming[event.step, event.stage] = event
+                self._pending_stages[event.step, event.stage] = event
             case AttemptBegan(attempt, worker, speculative, stamp):
-                if stage := self._coming.pop((attempt.job, attempt.stage), None):
+                if stage := self._pending_stages.pop((attempt.job, attempt.stage), None):
                     plan_fields = (
                         {"operators": stage.operators, "plan_stage": stage.plan_stage} if stage.operators else {}
                     )
-                    self._say(
+                    self._write_event(
                         "phase", name=stage.name, step=stage.step, stage=stage.stage, tasks=stage.tasks, **plan_fields
                     )
-                self._say("start", stamp, attempt=str(attempt), worker=worker, speculative=speculative)
+                self._write_event("start", stamp, attempt=str(attempt), worker=worker, speculative=speculative)
             case AttemptEnded():
-                self._say("end", event.stamp, **_fields_of(event))
+                self._write_event("end", event.stamp, **_fields_of(event))
                 self._measure()
             case WorkerBegan(worker, pid, host):
-                self._say("worker", worker=worker, pid=pid, **({"host": host} if host else {}))
+                self._write_event("worker", worker=worker, pid=pid, **({"host": host} if host else {}))
                 if self._usage is not None:
                     self._usage.add(worker, pid)
             case WorkerEnded(worker, exit_reason):
-                self._say("worker_ended", worker=worker, how=exit_reason)
+                self._write_event("worker_ended", worker=worker, how=exit_reason)
                 if self._usage is not None:
                     self._usage.remove(worker)
             case Noted("safe" | "waits" as kind, text):
@@ -167,19 +167,19 @@ class HistoryWriter(JobRecorder):
             case Noted(kind, text, attempt, stamp):
                 self._printed += len(text) if kind == "printed" else 0
                 if attempt is not None and (kind != "printed" or self._printed <= PRINTED_MAX):
-                    self._say("note", stamp, attempt=str(attempt), kind=kind, text=text)
+                    self._write_event("note", stamp, attempt=str(attempt), kind=kind, text=text)
             case RecordAtWork():
                 pass  # tick() writes it, as part of the progress
 
-    def _say(self, event: str, stamp: int = 0, /, **fields: object) -> None:
+    def _write_event(self, event: str, stamp: int = 0, /, **fields: object) -> None:
         """Writes an event to the record and the trace exporter, unless the job has ended. A stamp of 0 means now."""
         if self._is_over:
             return
         if self._export is None:
-            self._record.say(event, at=stamp or process_clock().stamp(), **fields)
+            self._record.log_event(event, at=stamp or process_clock().stamp(), **fields)
             return
         t_ns = self._record.now_ns()
-        self._record.say(event, t=t_ns, at=stamp or process_clock().stamp(), **fields)
+        self._record.log_event(event, t=t_ns, at=stamp or process_clock().stamp(), **fields)
         self._export.tree.timeline.take(t_ns, event, fields)
 
     def tick(self) -> None:

@@ -25,10 +25,10 @@ _QUOTED = r"""(?<!\w)b?(?:'(?:[^'\\]|\\.)*'?|"(?:[^"\\]|\\.)*"?)"""
 
 def recorded_plan(graph: StageGraph) -> list[dict[str, object]]:
     """Returns the ``plan`` field of ``job.json``: up to ``STAGES_MAX`` stages, with long strings shortened."""
-    return [_stage(graph, index) for index in range(min(len(graph.stages), STAGES_MAX))]
+    return [_summarize_stage(graph, index) for index in range(min(len(graph.stages), STAGES_MAX))]
 
 
-def _stage(graph: StageGraph, index: int) -> dict[str, object]:
+def _summarize_stage(graph: StageGraph, index: int) -> dict[str, object]:
     """Returns the description of one stage for the history record."""
     stage = graph.stages[index]
     explanation = stage.kind.explain(graph, index, SOURCES_MAX)
@@ -40,7 +40,7 @@ def _stage(graph: StageGraph, index: int) -> dict[str, object]:
         "emit": _masked(explanation.emit),
         "reads": sorted(set(stage.reads)),
         "operators": stage.kind.name_tasks(graph, index),
-        "paths": [_cut(path) for path in describe_inputs([source.read for source in stage.sources])],
+        "paths": [_redact_and_shorten(path) for path in describe_inputs([source.read for source in stage.sources])],
     }
 
 
@@ -48,10 +48,10 @@ def _masked(text: str) -> str:
     """Replaces quoted strings that may be sensitive with ``'...'``, and shortens the result."""
     if "'" in text or '"' in text:
         text = re.sub(f"({_HARMLESS})|{_QUOTED}", lambda match: match[1] or "'...'", text)
-    return _cut(text)
+    return _redact_and_shorten(text)
 
 
-def _cut(text: str) -> str:
+def _redact_and_shorten(text: str) -> str:
     """Removes secrets from URLs in ``text``, and elides its middle if it exceeds ``TEXT_MAX`` characters."""
     text = without_secrets(text)
     return text if len(text) <= TEXT_MAX else f"{text[: TEXT_MAX // 2]} ... {text[-TEXT_MAX // 3 :]}"

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 COLUMNS = 80
 """The width assumed if neither the terminal nor ``$COLUMNS`` reports one."""
-ROOM_FOR_ECHO = 3  # columns kept free, so that the echo of Ctrl-C (^C) does not wrap the line
+ECHO_MARGIN_COLUMNS = 3  # columns kept free, so that the echo of Ctrl-C (^C) does not wrap the line
 NARROW = 20  # on terminals up to this width, only one column is kept free
 
 
@@ -36,7 +36,7 @@ class StatusLine:
         self._out = out
         self._lock = threading.RLock()
         self._cells = 0  # the display width of the current text
-        self._is_seen = True  # false after a write has failed
+        self._is_writable = True  # false after a write has failed
         self._is_closed = False
         self._is_at_start = True  # false while other output has left an unfinished line
 
@@ -48,8 +48,8 @@ class StatusLine:
             columns = self._columns()
             text = self._as_displayed(text)
             if columns is not None:
-                text = fitting(text, columns - (ROOM_FOR_ECHO if columns > NARROW else 1))
-            new_width = cells_of(text)
+                text = truncate_to_width(text, columns - (ECHO_MARGIN_COLUMNS if columns > NARROW else 1))
+            new_width = terminal_width_of(text)
             old_width = self._cells if columns is None else min(self._cells, columns)  # the terminal may have shrunk
             if text or self._cells:
                 self._cells = max(new_width, self._cells)  # in case the write is interrupted
@@ -82,7 +82,7 @@ class StatusLine:
         """
         err = sys.stderr
         out = sys.stdout
-        sys.stderr = cast(TextIO, _Watched(self, err))
+        sys.stderr = cast(TextIO, _LineClearingStream(self, err))
         if out is err:
             sys.stdout = sys.stderr
         try:
@@ -92,7 +92,7 @@ class StatusLine:
             sys.stderr = err
             sys.stdout = out
 
-    def pass_on(self, out: TextIO, text: str) -> int:
+    def clear_and_write(self, out: TextIO, text: str) -> int:
         """Clears the status line, writes ``text`` to ``out``, and returns the result of ``out.write``."""
         with self._lock:
             self.wipe()
@@ -121,24 +121,24 @@ class StatusLine:
         return text.encode(encoding, "backslashreplace").decode(encoding)
 
     def _write(self, text: str) -> None:
-        if not self._is_seen:
+        if not self._is_writable:
             return
         try:
             self._out.write(text)
             self._out.flush()
         except (OSError, ValueError):  # the stream is closed or broken; the job continues without the line
-            self._is_seen = False
+            self._is_writable = False
 
 
-class _Watched:
+class _LineClearingStream:
     """A stream wrapper that clears the status line before each write. It may outlive the status line."""
 
     def __init__(self, line: StatusLine, below: TextIO) -> None:
         self._line = line
-        self._below = below
+        self._wrapped_stream = below
 
     def write(self, text: str) -> int:
-        return self._line.pass_on(self._below, text)
+        return self._line.clear_and_write(self._wrapped_stream, text)
 
     def writelines(self, lines: Iterable[str]) -> None:
         for line in lines:
@@ -147,25 +147,25 @@ class _Watched:
     @property
     def buffer(self) -> object:
         self._line.wipe()
-        return self._below.buffer
+        return self._wrapped_stream.buffer
 
     def __getattr__(self, name: str) -> object:
-        return getattr(self._below, name)
+        return getattr(self._wrapped_stream, name)
 
 
-def fitting(text: str, max_width: int) -> str:
+def truncate_to_width(text: str, max_width: int) -> str:
     """Returns the longest prefix of ``text`` that occupies at most ``max_width`` terminal columns."""
     if text.isascii():
         return text[: max(0, max_width)]
     width = 0
     for index, char in enumerate(text):
-        width += cells_of(char)
+        width += terminal_width_of(char)
         if width > max_width:
             return text[:index]
     return text
 
 
-def cells_of(text: str) -> int:
+def terminal_width_of(text: str) -> int:
     """Returns an upper bound on the terminal columns that ``text`` occupies.
 
     A wide character (UAX 11) counts 2, and a combining mark counts 0.

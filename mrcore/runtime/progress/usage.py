@@ -10,9 +10,9 @@ from __future__ import annotations
 import os
 import time
 
-GAP_LEAST_NS = 100_000_000
-GAPS = 200  # the sampling interval is at least the job's age divided by this
-LOOK_NS = 1_000_000_000  # how often memory is polled between samples
+SAMPLE_INTERVAL_MIN_NS = 100_000_000
+SAMPLE_AGE_DIVISOR = 200  # the sampling interval is at least the job's age divided by this
+MEMORY_POLL_INTERVAL_NS = 1_000_000_000  # how often memory is polled between samples
 _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 _PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 
@@ -32,13 +32,13 @@ class Usage:
         self._workers: dict[str, tuple[int, int]] = {}  # name -> (process ID, CPU ticks at the last poll)
         self._ticks = 0
         self._memory = 0
-        self._look_ns = 0
+        self._next_poll_ns = 0
         self._sample_ns = 0
 
     def add(self, worker: str, pid: int) -> None:
         """Starts tracking a worker, excluding the CPU time that it spent on earlier jobs."""
         self._workers[worker] = pid, _ticks_of(pid)
-        self._look_ns = 0  # poll at once: a short job may end before the next poll is due
+        self._next_poll_ns = 0  # poll at once: a short job may end before the next poll is due
 
     def remove(self, worker: str) -> None:
         """Adds a worker's remaining CPU time and stops tracking it."""
@@ -49,17 +49,17 @@ class Usage:
     def sample(self, t_ns: int, *, is_last: bool = False) -> dict[str, object] | None:
         """Returns the fields of a ``usage`` event at job age ``t_ns``, or None if no sample is due."""
         is_due = is_last or t_ns >= self._sample_ns
-        if is_due or t_ns >= self._look_ns:
-            self._look_ns = t_ns + LOOK_NS
-            self._look()
+        if is_due or t_ns >= self._next_poll_ns:
+            self._next_poll_ns = t_ns + MEMORY_POLL_INTERVAL_NS
+            self._poll_processes()
         if not is_due:
             return None
-        self._sample_ns = t_ns + max(GAP_LEAST_NS, t_ns // GAPS)
+        self._sample_ns = t_ns + max(SAMPLE_INTERVAL_MIN_NS, t_ns // SAMPLE_AGE_DIVISOR)
         memory = self._memory
         self._memory = 0
         return {"cpu_s": self.cpu_s, "memory": memory}
 
-    def _look(self) -> None:
+    def _poll_processes(self) -> None:
         """Reads the CPU time and memory of all processes, and updates the totals and peaks."""
         memory = _memory_of(os.getpid())
         for worker, (pid, previous_ticks) in list(self._workers.items()):

@@ -53,7 +53,7 @@ class Sink(Protocol):
         """Checks that the result can be written, and returns the job's work directory."""
         ...
 
-    def leave(self, fetch: Callable[[Iterable[bytes]], None]) -> bool:
+    def allow_remote_parts(self, fetch: Callable[[Iterable[bytes]], None]) -> bool:
         """Returns whether parts may stay on the workers that wrote them. ``fetch`` downloads them to the driver."""
         ...
 
@@ -120,7 +120,7 @@ class ResumableSink(Sink, Protocol):
         ...
 
 
-class Unresumed:
+class NonResumableSink:
     """Base of the sinks whose jobs cannot be resumed."""
 
     resumed = False
@@ -136,7 +136,7 @@ class Unresumed:
         """Returns None, because these sinks resume nothing."""
         return None
 
-    def leave(self, fetch: Callable[[Iterable[bytes]], None]) -> bool:
+    def allow_remote_parts(self, fetch: Callable[[Iterable[bytes]], None]) -> bool:
         """Returns False, because this sink needs the parts on the driver."""
         return False
 

@@ -11,7 +11,7 @@ import os
 
 from mrcore.errors import UsageError, shown
 from mrcore.plan.options import ClusterPlace
-from mrcore.runtime.sinks.base import Unresumed
+from mrcore.runtime.sinks.base import NonResumableSink
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
 from mrcore.storage.intermediate.workdir import WorkDir, temporary
 from mrcore.storage.outputs.partfile import PartWriter
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     Fetch = Callable[[Iterable[bytes]], None]
 
 
-class DatasetSink(Unresumed):
+class DatasetSink(NonResumableSink):
     """A sink that stores a result on a cluster's workers as a named dataset.
 
     Args:
@@ -97,7 +97,7 @@ class DatasetSink(Unresumed):
         self._work = temporary(tmp)
         return self._work
 
-    def leave(self, fetch: Fetch) -> bool:
+    def allow_remote_parts(self, fetch: Fetch) -> bool:
         """Returns True, because parts may stay on the workers, and saves ``fetch`` in case one must be downloaded."""
         self._fetch = fetch
         return True

@@ -33,10 +33,18 @@ from mrcore.storage.filesystem.files import write_error, writing
 from mrcore.storage.filesystem.locks import lock_file
 from mrcore.storage.filesystem.ownership import open_own_file, open_own_folder, others_may_write, why_not_own
 from mrcore.storage.filesystem.removal import list_names, remove_empty
-from mrcore.storage.intermediate.work_files import DONE, MOVES, OLD, Remedies, check_work, foreign, open_to_others
+from mrcore.storage.intermediate.work_files import (
+    DONE,
+    MOVES,
+    OLD,
+    Remedies,
+    check_work,
+    unmanaged_path_error,
+    writable_by_others_error,
+)
 from mrcore.storage.intermediate.workdir import LOCK, WorkDir
 from mrcore.storage.outputs.manifest import DATASET_CONFIG, FORMAT, REPORTS, Part, is_part_name, read_parts, version_of
-from mrcore.storage.outputs.output_guard import check_output, claim_output, is_job_running, job_is_running
+from mrcore.storage.outputs.output_guard import check_output, claim_output, is_job_running, running_job_error
 from mrcore.storage.outputs.partfile import PartWriter, copy_part
 
 TYPE_CHECKING = False
@@ -46,8 +54,9 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import FileId
     from mrcore.runtime.skipped import Skipped
 
-_OTHERS = stat.S_IWGRP | stat.S_IWOTH
-BESIDE = (OUTPUT_MARKER, OUTPUT_IDENTITY, OUTPUT_SKIPPED, OUTPUT_RECEIPT)  # the success marker must be first
+_WRITABLE_BY_OTHERS = stat.S_IWGRP | stat.S_IWOTH
+# The success marker must be first.
+METADATA_FILE_NAMES = (OUTPUT_MARKER, OUTPUT_IDENTITY, OUTPUT_SKIPPED, OUTPUT_RECEIPT)
 
 
 class DirectorySink:
@@ -77,19 +86,19 @@ class DirectorySink:
         self.spelling = spelling
         self._overwrite = overwrite
         self.may_resume = resume
-        self._made: list[bytes] = []
+        self._created_directories: list[bytes] = []
         self._mode: int | None = None  # the permissions to restore after the commit
-        self._known: set[str] = set()  # the names of the part files that a manifest lists
+        self._listed_parts: set[str] = set()  # the names of the part files that a manifest lists
         self._is_output = False  # whether the directory has an mrcore manifest
         elsewhere = f"choose another directory with {spelling.output}"
         start_over = f"start over with {spelling.overwrite}"
         self._remedies = Remedies(elsewhere, start_over)
-        self._publication = Publication(self.path, self._in(OUTPUT_WORK), elsewhere)
+        self._publication = Publication(self.path, self._path_in_output(OUTPUT_WORK), elsewhere)
         self._parts: list[TaskResult] = []
 
     def work_path(self, tmp: bytes) -> bytes:
         """Returns the path of ``_work``."""
-        return self._in(OUTPUT_WORK)
+        return self._path_in_output(OUTPUT_WORK)
 
     def files(self) -> dict[FileId, bytes]:
         """Returns the regular files in the directory, or the output path itself if it is a regular file."""
@@ -103,18 +112,20 @@ class DirectorySink:
         Raises:
             OutputExistsError: the output was modified after its job finished.
         """
-        if not self.may_resume or not os.path.lexists(self._in(OUTPUT_MARKER)):
+        if not self.may_resume or not os.path.lexists(self._path_in_output(OUTPUT_MARKER)):
             return None
-        if os.path.lexists(self._in(OUTPUT_WORK)):
+        if os.path.lexists(self._path_in_output(OUTPUT_WORK)):
             lock = self._claim(alone=False)
-            leftovers = set(list_names(self._in(OUTPUT_WORK))) - {LOCK}
+            leftovers = set(list_names(self._path_in_output(OUTPUT_WORK))) - {LOCK}
             if leftovers and DONE not in leftovers:
                 os.close(lock)  # an interrupted job was about to replace this complete output
                 return None
             self._remove_work(lock)  # the job was killed after its commit, while removing _work
-        parts = read_parts(self._in(OUTPUT_MANIFEST))
+        parts = read_parts(self._path_in_output(OUTPUT_MANIFEST))
         if parts is None:
-            raise foreign(self._in(OUTPUT_MANIFEST), "it is not an mrcore manifest", self._remedies.elsewhere)
+            raise unmanaged_path_error(
+                self._path_in_output(OUTPUT_MANIFEST), "it is not an mrcore manifest", self._remedies.elsewhere
+            )
         for part in parts:
             self._check_part(part)
         return parts
@@ -130,23 +141,25 @@ class DirectorySink:
         """Raises OutputExistsError unless the part is a regular file with the size that the manifest records."""
         name = os.fsencode(part.file)
         try:
-            status = os.lstat(self._in(name))
+            status = os.lstat(self._path_in_output(name))
         except FileNotFoundError:
-            raise self._changed(name, "it is missing") from None
+            raise self._output_changed_error(name, "it is missing") from None
         if not stat.S_ISREG(status.st_mode) or status.st_size != part.bytes:
-            raise self._changed(name, f"it is no longer a file of {part.bytes} bytes")
+            raise self._output_changed_error(name, f"it is no longer a file of {part.bytes} bytes")
 
-    def _changed(self, name: bytes, problem: str) -> OutputExistsError:
-        return OutputExistsError(f"output was changed: {shown(self._in(name))}: {problem}: {self._remedies.anew}")
+    def _output_changed_error(self, name: bytes, problem: str) -> OutputExistsError:
+        return OutputExistsError(
+            f"output was changed: {shown(self._path_in_output(name))}: {problem}: {self._remedies.anew}"
+        )
 
     def open(self, tmp: bytes) -> WorkDir:
         """Creates and claims the output directory, and returns its work directory, ``_work``."""
         # Reset the state: a job that is rerun opens the sink again.
         self.resumed = False
-        self._made = []
+        self._created_directories = []
         self._parts = []
         check_output(self.path)
-        self._check_kind()
+        self._check_is_directory()
         work = self._open_work()
         try:
             claim_output(self.path)
@@ -158,46 +171,46 @@ class DirectorySink:
     def _open_work(self) -> WorkDir:
         """Creates ``_work``, or takes over that of an interrupted run, after checking for conflicting files."""
         with writing(self.path):
-            self._make(self.path)
+            self._create_directories(self.path)
             existing_names = list_names(self.path)
         if existing_names and not self._overwrite and not (self.may_resume and OUTPUT_WORK in existing_names):
-            raise self._exists(existing_names)
-        self._learn(self._in(OUTPUT_MANIFEST))
+            raise self._output_exists_error(existing_names)
+        self._load_manifest(self._path_in_output(OUTPUT_MANIFEST))
         if OUTPUT_WORK not in existing_names:
-            self._check_in_the_way(existing_names)
-            self._close_to_others()
-            return WorkDir(self._in(OUTPUT_WORK), named=True)
+            self._check_name_conflicts(existing_names)
+            self._restrict_permissions()
+            return WorkDir(self._path_in_output(OUTPUT_WORK), named=True)
         lock = self._claim(alone=self.may_resume)
         try:
-            self._learn(self._in(OUTPUT_WORK, OUTPUT_MANIFEST))
-            self._check_in_the_way(existing_names)
+            self._load_manifest(self._path_in_output(OUTPUT_WORK, OUTPUT_MANIFEST))
+            self._check_name_conflicts(existing_names)
         except BaseException:
             os.close(lock)
             raise
         if self.may_resume:
             # Files of an older output that the interrupted commit had moved aside.
-            for name in _names_of_old(self._in(OUTPUT_WORK)):
-                os.unlink(self._in(OUTPUT_WORK, name))
+            for name in _names_of_old(self._path_in_output(OUTPUT_WORK)):
+                os.unlink(self._path_in_output(OUTPUT_WORK, name))
             self._publication.take_back()
             self.resumed = True
-            return WorkDir(self._in(OUTPUT_WORK), lock, named=True)
+            return WorkDir(self._path_in_output(OUTPUT_WORK), lock, named=True)
         self._remove_work(lock)
-        return WorkDir(self._in(OUTPUT_WORK), named=True)
+        return WorkDir(self._path_in_output(OUTPUT_WORK), named=True)
 
-    def _in(self, *names: bytes) -> bytes:
+    def _path_in_output(self, *names: bytes) -> bytes:
         return os.path.join(self.path, *names)
 
-    def _learn(self, manifest: bytes) -> None:
+    def _load_manifest(self, manifest: bytes) -> None:
         """Marks the part files in a manifest as belonging to mrcore. A missing or foreign manifest is ignored."""
         parts = read_parts(manifest)
         self._is_output |= parts is not None
-        self._known |= {part.file for part in parts or ()}
+        self._listed_parts |= {part.file for part in parts or ()}
 
-    def _exists(self, existing_names: list[bytes]) -> OutputExistsError:
+    def _output_exists_error(self, existing_names: list[bytes]) -> OutputExistsError:
         """Returns the error for a non-empty directory: it holds a running job, an unfinished job or other files."""
         spelling = self.spelling
         if is_job_running(self.path):
-            return job_is_running(self.path, spelling.output, spelling.overwrite)
+            return running_job_error(self.path, spelling.output, spelling.overwrite)
         if OUTPUT_WORK in existing_names:
             remedy = f"continue it with {spelling.resume}, or start over with {spelling.overwrite}"
             return OutputExistsError(
@@ -206,7 +219,7 @@ class DirectorySink:
         remedy = f"choose another directory, or add {spelling.overwrite}, which replaces only mrcore's own files"
         return OutputExistsError(f"output exists: {shown(self.path)}: {remedy}")
 
-    def _check_kind(self) -> None:
+    def _check_is_directory(self) -> None:
         """Raises OutputExistsError if the path exists but is not a directory; the user may want a single file."""
         if os.path.exists(self.path) and not os.path.isdir(self.path):
             spelling = self.spelling
@@ -216,32 +229,34 @@ class DirectorySink:
                 remedy = f"add {spelling.single}{overwrite_option} to write one file, or {remedy}"
             raise OutputExistsError(f"output is not a directory: {shown(self.path)}: {remedy}")
 
-    def _check_in_the_way(self, existing_names: list[bytes]) -> None:
+    def _check_name_conflicts(self, existing_names: list[bytes]) -> None:
         """Raises OutputExistsError if a file that no mrcore manifest lists has a name that the result needs."""
         for name in sorted(existing_names):
             if not self._may_replace(name):
                 remedy = f"move it away, or {self._remedies.elsewhere}"
-                raise foreign(self._in(name), "no mrcore manifest lists it", remedy)
+                raise unmanaged_path_error(self._path_in_output(name), "no mrcore manifest lists it", remedy)
 
     def check_free(self, names: Iterable[str]) -> None:
         """Raises OutputExistsError if a file that no manifest lists has one of a corpus job's output names."""
         for name in names:
-            if name not in self._known and os.path.lexists(path := self._in(os.fsencode(name))):
-                raise foreign(path, "no mrcore manifest lists it", f"move it away, or {self._remedies.elsewhere}")
+            if name not in self._listed_parts and os.path.lexists(path := self._path_in_output(os.fsencode(name))):
+                raise unmanaged_path_error(
+                    path, "no mrcore manifest lists it", f"move it away, or {self._remedies.elsewhere}"
+                )
 
     def _may_replace(self, name: bytes) -> bool:
         """Whether the named file belongs to an earlier mrcore output, or does not conflict with the result."""
         is_part = is_part_name(os.fsdecode(name))
-        if not is_part and name not in (OUTPUT_MANIFEST, *BESIDE):
+        if not is_part and name not in (OUTPUT_MANIFEST, *METADATA_FILE_NAMES):
             return True
-        status = os.lstat(self._in(name))
+        status = os.lstat(self._path_in_output(name))
         if not stat.S_ISREG(status.st_mode):
             return False
         if is_part:
-            return os.fsdecode(name) in self._known
+            return os.fsdecode(name) in self._listed_parts
         return self._is_output or (name == OUTPUT_MARKER and not status.st_size)
 
-    def _make(self, path: bytes) -> None:
+    def _create_directories(self, path: bytes) -> None:
         """Creates a directory and its missing parents, and records them for :meth:`abandon`."""
         try:
             os.mkdir(path)
@@ -253,21 +268,21 @@ class DirectorySink:
             parent = os.path.dirname(path.rstrip(b"/"))
             if not parent:  # the current directory is gone
                 raise
-            self._make(parent)
+            self._create_directories(parent)
             os.mkdir(path)
-        self._made.append(path)
+        self._created_directories.append(path)
 
-    def _close_to_others(self) -> None:
+    def _restrict_permissions(self) -> None:
         """Removes write permission for other users from a newly created output directory, until the commit.
 
         A job can be resumed only from a directory that other users cannot modify.
         """
-        if self.path not in self._made:
+        if self.path not in self._created_directories:
             return
         mode = stat.S_IMODE(os.lstat(self.path).st_mode)
-        if mode & _OTHERS:
+        if mode & _WRITABLE_BY_OTHERS:
             with contextlib.suppress(OSError):  # a file system with fixed permissions; only resuming needs this
-                os.chmod(self.path, mode & ~_OTHERS)
+                os.chmod(self.path, mode & ~_WRITABLE_BY_OTHERS)
                 self._mode = mode
 
     # ---- an earlier run's work directory ------------------------------------------------
@@ -281,16 +296,18 @@ class DirectorySink:
         Returns:
             The file descriptor that holds the lock.
         """
-        work = self._in(OUTPUT_WORK)
+        work = self._path_in_output(OUTPUT_WORK)
         with writing(self.path):
             output_fd = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
             if alone:
-                self._check_alone(output_fd)
+                self._check_private_directory(output_fd)
             try:
                 work_fd = open_own_folder(OUTPUT_WORK, dir_fd=output_fd)
             except PermissionError as error:
-                raise foreign(work, reason(error), f"move it away, or {self._remedies.elsewhere}") from error
+                raise unmanaged_path_error(
+                    work, reason(error), f"move it away, or {self._remedies.elsewhere}"
+                ) from error
         except OSError as error:
             with writing(work):
                 raise error
@@ -298,20 +315,20 @@ class DirectorySink:
             os.close(output_fd)
         try:
             check_work(work_fd, work, self._remedies, alone=alone)
-            return self._lock_dead(work_fd, work)
+            return self._lock_abandoned_work(work_fd, work)
         finally:
             os.close(work_fd)
 
-    def _check_alone(self, directory_fd: int) -> None:
+    def _check_private_directory(self, directory_fd: int) -> None:
         """Refuses a directory in which other users could replace ``_work``."""
         status = os.fstat(directory_fd)
         problem = why_not_own(status, b".", directory_fd)
         if problem and status.st_uid != 0:
-            raise foreign(self.path, problem, self._remedies.elsewhere)
+            raise unmanaged_path_error(self.path, problem, self._remedies.elsewhere)
         if others_may_write(status, directory_fd):
-            raise open_to_others(self.path, self._remedies.anew)
+            raise writable_by_others_error(self.path, self._remedies.anew)
 
-    def _lock_dead(self, fd: int, work: bytes) -> int:
+    def _lock_abandoned_work(self, fd: int, work: bytes) -> int:
         """Locks the work directory open as ``fd``, and returns the lock's descriptor; raises if a job holds it."""
         with writing(work):
             lock = open_own_file(LOCK, os.O_RDWR | os.O_CREAT, dir_fd=fd)
@@ -321,32 +338,32 @@ class DirectorySink:
                 raise BlockingIOError
         except (BlockingIOError, FileNotFoundError):
             os.close(lock)
-            raise job_is_running(self.path, self.spelling.output, self.spelling.overwrite) from None
+            raise running_job_error(self.path, self.spelling.output, self.spelling.overwrite) from None
         except OSError as error:
             os.close(lock)
             raise write_error(self.path, error) from error
         return lock
 
     def _remove_work(self, lock: int) -> None:
-        work = self._in(OUTPUT_WORK)
+        work = self._path_in_output(OUTPUT_WORK)
         WorkDir(work, lock, named=True).remove()
         if os.path.lexists(work):
-            raise foreign(work, "it cannot be emptied", self._remedies.elsewhere)
+            raise unmanaged_path_error(work, "it cannot be emptied", self._remedies.elsewhere)
 
     # ---- the result ---------------------------------------------------------------------
 
     def adopt(self, task: int) -> bytes | None:
         """Returns the path of a task's part if the interrupted run had already published it, else None."""
-        path = self._in(b"part-%05d%s" % (task, self.ending.encode()))
+        path = self._path_in_output(b"part-%05d%s" % (task, self.ending.encode()))
         return path if self.resumed and os.path.isfile(path) and not os.path.islink(path) else None
 
-    def leave(self, fetch: object) -> bool:
+    def allow_remote_parts(self, fetch: object) -> bool:
         """Returns False, because this sink needs the parts on the driver."""
         return False
 
     def take(self, part: TaskResult) -> None:
         """Keeps the part for :meth:`commit`; copies it first if the job's work directory is on another file system."""
-        work = self._in(OUTPUT_WORK)
+        work = self._path_in_output(OUTPUT_WORK)
         if os.lstat(part.output).st_dev != os.lstat(work).st_dev:
             path = os.path.join(work, b"copy-%d" % len(self._parts))
             with contextlib.suppress(FileNotFoundError):  # left by the run that this one resumes
@@ -357,7 +374,7 @@ class DirectorySink:
 
     def write(self, blocks: Iterable[bytes], records: int) -> int:
         """Writes the text as the result's only part, and returns its size in bytes."""
-        path = self._in(OUTPUT_WORK, b"result")
+        path = self._path_in_output(OUTPUT_WORK, b"result")
         with contextlib.suppress(FileNotFoundError):  # left by the run that this one resumes
             os.unlink(path)
         with PartWriter(path) as part:
@@ -377,7 +394,7 @@ class DirectorySink:
             The paths of the part files, excluding reports.
         """
         named_parts = with_names(self._parts, self.ending)
-        metadata = files_beside(named_parts, self.ending, job, identity, skipped)
+        metadata = build_metadata_files(named_parts, self.ending, job, identity, skipped)
         staged_manifest = self._write(OUTPUT_MANIFEST, metadata.pop(OUTPUT_MANIFEST))
         staged_metadata = [(self._write(name, content), name) for name, content in metadata.items()]
         marker = self._write(OUTPUT_MARKER, b"")
@@ -404,7 +421,7 @@ class DirectorySink:
 
     def _write(self, name: bytes, content: bytes) -> bytes:
         """Writes and syncs a small file in the work directory, and returns its path."""
-        path = self._in(OUTPUT_WORK, name)
+        path = self._path_in_output(OUTPUT_WORK, name)
         with writing(path):
             with contextlib.suppress(FileNotFoundError):  # left by the run that this one resumes
                 os.unlink(path)
@@ -423,10 +440,14 @@ class DirectorySink:
             existing_names = list_names(self.path)
             if OUTPUT_STREAM in existing_names:  # a stream claimed the empty directory at the same time as this job
                 check_output(self.path)
-            self._check_in_the_way(existing_names)
-        parts = [os.fsencode(name) for name in sorted(self._known)]
-        old_names = (*BESIDE, *[name for name in parts if not os.path.isdir(self._in(name))], OUTPUT_MANIFEST)
-        self._publication.put_aside([name for name in old_names if os.path.lexists(self._in(name))])
+            self._check_name_conflicts(existing_names)
+        parts = [os.fsencode(name) for name in sorted(self._listed_parts)]
+        old_names = (
+            *METADATA_FILE_NAMES,
+            *[name for name in parts if not os.path.isdir(self._path_in_output(name))],
+            OUTPUT_MANIFEST,
+        )
+        self._publication.put_aside([name for name in old_names if os.path.lexists(self._path_in_output(name))])
 
     def undo(self) -> None:
         """Removes the published files, and restores the earlier output."""
@@ -435,7 +456,7 @@ class DirectorySink:
     def abandon(self) -> None:
         """Removes the directories that open() created, if they are empty."""
         with contextlib.suppress(OSError):
-            for path in reversed(self._made):
+            for path in reversed(self._created_directories):
                 remove_empty(path)
 
 
@@ -446,7 +467,7 @@ def check_flags(overwrite: bool, resume: bool, spelling: Spelling) -> None:
         raise UsageError(f"cannot both resume and overwrite: {remedy}")
 
 
-def files_beside(
+def build_metadata_files(
     named_parts: Sequence[tuple[str, TaskResult]],
     ending: str,
     job: Mapping[str, object],

@@ -19,7 +19,7 @@ from mrcore.engine.interruption import interruptible
 from mrcore.engine.skipped_rows import REPORT_BYTES, ROW_BYTES, TEXT_BYTES
 from mrcore.errors import MrcoreError, Unavailable
 from mrcore.formats.csv.csv_header import head_of
-from mrcore.runtime.sinks.base import Unresumed
+from mrcore.runtime.sinks.base import NonResumableSink
 from mrcore.runtime.sinks.spelling import PYTHON
 from mrcore.runtime.skipped import Skipped
 from mrcore.storage.filesystem.files import writing
@@ -76,7 +76,7 @@ class JobRefusals:
         self.skipped = Skipped(self.skipped.total + len(log), tuple(rows))
 
 
-class ExternalSink(Unresumed):
+class ExternalSink(NonResumableSink):
     """Stages the parts on disk until the job is complete, and then commits them to a stream sink.
 
     Args:

@@ -72,7 +72,7 @@ class SinkGroup:
         self._others = [sink for sink in actual_sinks if sink is not self.main]
         self.is_half_committed = False
         self._works: list[tuple[Sink, WorkDir]] = []
-        self._left: list[Sink] = []  # sinks whose work a later run can resume
+        self._sinks_kept_for_resume: list[Sink] = []  # sinks whose work a later run can resume
 
     @property
     def is_resumable(self) -> bool:
@@ -161,7 +161,7 @@ class SinkGroup:
         for sink, work in self._works:
             if sink.resumed or ((begun or self.is_half_committed) and sink.is_resumable):
                 work.keep()
-                self._left.append(sink)
+                self._sinks_kept_for_resume.append(sink)
             else:
                 sink.undo()
 
@@ -173,7 +173,7 @@ class SinkGroup:
     def abandon(self) -> None:
         """Abandons all sinks except those whose work is kept for a later run."""
         for sink in (*self._others, *([self.main] if self.main is not None else [])):
-            if sink not in self._left:
+            if sink not in self._sinks_kept_for_resume:
                 sink.abandon()
 
 

@@ -63,7 +63,7 @@ _UNWRITABLE = (
     b".7z", b".br", b".deflate", b".lz", b".lzma", b".lzo", b".rar", b".snappy", b".sz", b".tar", b".tbz2", b".tgz",
     b".txz", b".tzst", b".z", b".zip",
 )  # fmt: skip
-_FOREIGN = {
+_UNSUPPORTED_FORMAT_ADVICE = {
     **dict.fromkeys((b".xlsx", b".xls", b".ods"), "name it *.csv, which spreadsheets open"),
     **dict.fromkeys((b".avro", b".db", b".duckdb", b".h5", b".orc", b".pkl", b".sqlite"), "name it *.parquet or *.csv"),
 }
@@ -171,13 +171,13 @@ def target_of(
         and not os.path.lexists(path)
     ):
         note(f"{shown(path)} is a directory of part files: add {spelling.single} for one file")
-    if extension in _FOREIGN and extension not in SUFFIXES and not os.path.isdir(path):
+    if extension in _UNSUPPORTED_FORMAT_ADVICE and extension not in SUFFIXES and not os.path.isdir(path):
         kind = "file" if single else "directory of part files"
         problem = (
             f"{shown(path)} is written as a {kind} whose format does not match its name, because mrcore writes no "
             f"{extension.decode()} files"
         )
-        note(f"{problem}: {_FOREIGN[extension]}")
+        note(f"{problem}: {_UNSUPPORTED_FORMAT_ADVICE[extension]}")
     if compression == "auto":
         compression = compression_of(path, spelling) if single else ""
     elif compression == "none":

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from mrcore.base.urls import checked_url, is_url, unfolded
+from mrcore.base.urls import checked_url, is_url, fspath_or_url
 from mrcore.errors import UsageError
 from mrcore.runtime.sinks.names import parts_sink, single_sink
 from mrcore.runtime.sinks.spelling import PYTHON
@@ -23,7 +23,7 @@ def output_path(path: str | bytes | os.PathLike[str]) -> bytes:
         UsageError: ``path`` is empty, not a path, or an invalid URL.
     """
     try:
-        target = os.fsencode(unfolded(path))
+        target = os.fsencode(fspath_or_url(path))
     except TypeError:
         raise UsageError(f"not a path: {path!r}: write str, bytes or an os.PathLike") from None
     if not target:

@@ -14,7 +14,7 @@ import stat
 from mrcore.formats.discovery.inputs import OUTPUT_IDENTITY, OUTPUT_MANIFEST, OUTPUT_MARKER, OUTPUT_SKIPPED
 from mrcore.storage.filesystem.files import publish, sync_directory, writing
 from mrcore.storage.inputs.mapped import sample
-from mrcore.storage.intermediate.work_files import MOVES, OLD, foreign
+from mrcore.storage.intermediate.work_files import MOVES, OLD, unmanaged_path_error
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -39,7 +39,7 @@ class Publication:
         self._work = work
         self._elsewhere = elsewhere
         self._published: list[bytes] = []
-        self._made: list[bytes] = []
+        self._created_directories: list[bytes] = []
         # (original name, name in the work directory) of each replaced file.
         self._replaced: list[tuple[bytes, bytes]] = []
 
@@ -53,11 +53,11 @@ class Publication:
             for name in names:
                 backup_name = OLD + (name if name in _NAMED else b"part-%05d" % len(self._replaced))
                 self._check_folders(name)
-                os.rename(self._in(name), os.path.join(self._work, backup_name))
+                os.rename(self._path_in_output(name), os.path.join(self._work, backup_name))
                 self._replaced.append((name, backup_name))
                 while name := os.path.dirname(name):
                     with contextlib.suppress(OSError):  # the directory is not empty
-                        os.rmdir(self._in(name))
+                        os.rmdir(self._path_in_output(name))
 
     def publish(self, source: bytes, name: bytes) -> bytes:
         """Renames the finished file ``source`` to ``name`` in the output directory, and returns its new path.
@@ -65,11 +65,11 @@ class Publication:
         Raises:
             OutputExistsError: there is a file of that name.
         """
-        target = self._in(name)
+        target = self._path_in_output(name)
         if subdirectory := os.path.dirname(name):
-            self._make(subdirectory)
+            self._create_directories(subdirectory)
         if os.path.lexists(target):
-            raise foreign(target, "no mrcore manifest lists it", self._elsewhere)
+            raise unmanaged_path_error(target, "no mrcore manifest lists it", self._elsewhere)
         self._published.append(target)
         publish(source, target)
         return target
@@ -77,35 +77,35 @@ class Publication:
     def sync(self) -> None:
         """Syncs the directories, so that the renames are durable."""
         with writing(self._folder):
-            if len(self._made) > SYNCS_MAX:
+            if len(self._created_directories) > SYNCS_MAX:
                 os.sync()
             else:
-                for directory in self._made:
+                for directory in self._created_directories:
                     sync_directory(directory)
             sync_directory(self._folder)
 
     def settle(self) -> None:
         """Makes the changes final by discarding the rollback information."""
         self._published.clear()
-        self._made.clear()
+        self._created_directories.clear()
         self._replaced.clear()
 
     def undo(self) -> None:
         """Removes the published files, and restores the earlier output."""
-        manifest = self._in(OUTPUT_MANIFEST)
+        manifest = self._path_in_output(OUTPUT_MANIFEST)
         other_files = [path for path in reversed(self._published) if path != manifest]
         # Remove the manifest last, because it proves which files belong to mrcore.
         for path in (*other_files, *(path for path in self._published if path == manifest)):
             with contextlib.suppress(OSError):
                 os.unlink(path)
-        for directory in reversed(self._made):
+        for directory in reversed(self._created_directories):
             with contextlib.suppress(OSError):
                 os.rmdir(directory)
         while self._replaced:  # reverse order restores the manifest first
             name, backup_name = self._replaced.pop()
             with contextlib.suppress(OSError):
-                os.makedirs(os.path.dirname(self._in(name)), exist_ok=True)
-                os.rename(os.path.join(self._work, backup_name), self._in(name))
+                os.makedirs(os.path.dirname(self._path_in_output(name)), exist_ok=True)
+                os.rename(os.path.join(self._work, backup_name), self._path_in_output(name))
         self._published.clear()
 
     # ---- subdirectories-----------------------------------------------------------------------
@@ -125,31 +125,31 @@ class Publication:
             path = os.path.join(self._work, os.fsencode(source))
             target = os.fsencode(name)
             self._check_folders(target)
-            if os.path.lexists(self._in(target)) and not os.path.lexists(path):
-                os.rename(self._in(target), path)
+            if os.path.lexists(self._path_in_output(target)) and not os.path.lexists(path):
+                os.rename(self._path_in_output(target), path)
             while target := os.path.dirname(target):
                 with contextlib.suppress(OSError):
-                    os.rmdir(self._in(target))
+                    os.rmdir(self._path_in_output(target))
         os.unlink(moves)
 
-    def _in(self, name: bytes) -> bytes:
+    def _path_in_output(self, name: bytes) -> bytes:
         return os.path.join(self._folder, name)
 
-    def _make(self, subdirectory: bytes) -> None:
+    def _create_directories(self, subdirectory: bytes) -> None:
         """Creates a subdirectory of the output and its missing parents, and records them for :meth:`undo`."""
         if parent := os.path.dirname(subdirectory):
-            self._make(parent)
-        path = self._in(subdirectory)
+            self._create_directories(parent)
+        path = self._path_in_output(subdirectory)
         with writing(path):
             try:
                 os.mkdir(path)
-                self._made.append(path)
+                self._created_directories.append(path)
             except FileExistsError:
                 self._check_folders(os.path.join(subdirectory, b""))
 
     def _check_folders(self, name: bytes) -> None:
         """Raises OutputExistsError if a parent of ``name`` is not a real directory: a link could lead elsewhere."""
         while name := os.path.dirname(name):
-            path = self._in(name)
+            path = self._path_in_output(name)
             if os.path.lexists(path) and not stat.S_ISDIR(os.lstat(path).st_mode):
-                raise foreign(path, "it is not a directory", self._elsewhere)
+                raise unmanaged_path_error(path, "it is not a directory", self._elsewhere)

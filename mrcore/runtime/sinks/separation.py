@@ -24,7 +24,9 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import FileId, Sink
 
 
-def check_apart(input_paths: Iterable[bytes | str], inputs: Sequence[Input], sinks: Sequence[Sink | None]) -> None:
+def check_no_path_overlap(
+    input_paths: Iterable[bytes | str], inputs: Sequence[Input], sinks: Sequence[Sink | None]
+) -> None:
     """Refuses a job whose outputs overlap with each other or with its input.
 
     Costs one system call for each existing file in the destinations.

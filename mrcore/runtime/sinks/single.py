@@ -17,13 +17,13 @@ import stat
 from mrcore.base.terminal import ControlEscaper, escape_pieces, needs_escapes
 from mrcore.engine.spec import FileRange
 from mrcore.errors import OutputExistsError, reason, shown
-from mrcore.runtime.sinks.base import Unresumed
+from mrcore.runtime.sinks.base import NonResumableSink
 from mrcore.runtime.sinks.separation import regular_file
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
 from mrcore.storage.filesystem.files import is_file_locked, publish, sync_directory, write_error, writing
 from mrcore.storage.filesystem.locks import lock_file, try_lock
 from mrcore.storage.filesystem.ownership import open_own_file
-from mrcore.storage.intermediate.work_files import foreign
+from mrcore.storage.intermediate.work_files import unmanaged_path_error
 from mrcore.storage.intermediate.workdir import WorkDir, temporary
 from mrcore.storage.outputs.partfile import pieces_of_part
 
@@ -36,12 +36,12 @@ if TYPE_CHECKING:
     from mrcore.runtime.skipped import Skipped
 
 _COPY_BYTES = 4 << 20
-_STANDARD = {b"stdin": 0, b"stdout": 1, b"stderr": 2}
+_STANDARD_DESCRIPTORS = {b"stdin": 0, b"stdout": 1, b"stderr": 2}
 _DESCRIPTOR = rb"/dev/(?:fd/([0-9]+)|(stdin|stdout|stderr))|/proc/(self|thread-self|[0-9]+)/fd/([0-9]+)"
-_MADE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
+_CREATE_FLAGS = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
 
 
-class FileSink(Unresumed):
+class FileSink(NonResumableSink):
     """A sink for a single ordered file, which appears atomically on commit. A symbolic link is followed."""
 
     ordered = True
@@ -76,14 +76,14 @@ class FileSink(Unresumed):
 
         self._check_target()
         with writing(self.path):
-            self._fd = self._make()
+            self._fd = self._create_temporary_file()
         try:
             with writing(self.path):
                 has_lock = try_lock(self._fd)
             if not has_lock:  # another job found our file before we locked it
                 os.close(self._fd)
                 self._fd = -1
-                raise self._taken()
+                raise self._job_running_error()
             claim_output(self.path)
         except BaseException:
             self.abandon()
@@ -104,24 +104,24 @@ class FileSink(Unresumed):
             raise OutputExistsError(f"output is a directory: {shown(self.path)}: {remedy}")
         if os.path.lexists(self.path) and not self._overwrite:
             if is_file_locked(self._temporary):
-                raise self._taken()
+                raise self._job_running_error()
             remedy = f"choose another file, or replace it with {spelling.overwrite}"
             raise OutputExistsError(f"output exists: {shown(self.path)}: {remedy}")
         if os.path.lexists(self.path) and not os.path.isfile(self.path):  # a rename would destroy the device
             raise OutputExistsError(f"output is not a regular file: {shown(self.path)}: choose a file")
 
-    def _make(self) -> int:
+    def _create_temporary_file(self) -> int:
         """Creates the temporary file, replacing a stale one, and returns its descriptor."""
         try:
-            return os.open(self._temporary, _MADE, self._mode)
+            return os.open(self._temporary, _CREATE_FLAGS, self._mode)
         except FileExistsError:
-            self._remove_left()
+            self._remove_stale_temporary()
         try:
-            return os.open(self._temporary, _MADE, self._mode)
+            return os.open(self._temporary, _CREATE_FLAGS, self._mode)
         except FileExistsError:
-            raise self._taken() from None
+            raise self._job_running_error() from None
 
-    def _remove_left(self) -> None:
+    def _remove_stale_temporary(self) -> None:
         """Removes the temporary file left by a killed job; raises if it is locked or belongs to another user."""
         try:
             stale_fd = open_own_file(self._temporary, os.O_WRONLY)
@@ -129,20 +129,20 @@ class FileSink(Unresumed):
             return
         except OSError as error:
             remedy = "move it away, or choose another file"
-            raise foreign(self._temporary, reason(error), remedy) from error
+            raise unmanaged_path_error(self._temporary, reason(error), remedy) from error
         try:
             lock_file(stale_fd)
             if _is_at(stale_fd, self._temporary):  # its job may have renamed it into place before we got the lock
                 os.unlink(self._temporary)
         except BlockingIOError:
-            raise self._taken() from None
+            raise self._job_running_error() from None
         finally:
             os.close(stale_fd)
 
-    def _taken(self) -> OutputExistsError:
-        from mrcore.storage.outputs.output_guard import job_is_running
+    def _job_running_error(self) -> OutputExistsError:
+        from mrcore.storage.outputs.output_guard import running_job_error
 
-        return job_is_running(self.path, self.spelling.output, self.spelling.overwrite)
+        return running_job_error(self.path, self.spelling.output, self.spelling.overwrite)
 
     def take(self, part: TaskResult) -> None:
         """Appends the part."""
@@ -173,10 +173,10 @@ class FileSink(Unresumed):
         with writing(self.path):
             os.fsync(self._fd)
         if not _is_at(self._fd, self._temporary):
-            raise foreign(self._temporary, "it was replaced while the job ran", "run the job again")
+            raise unmanaged_path_error(self._temporary, "it was replaced while the job ran", "run the job again")
         is_new = not os.path.lexists(self.path)
         if not is_new:
-            self._keep_old()
+            self._back_up_target()
         publish(self._temporary, self.path)
         self._can_undo = is_new or self._has_old
         os.close(self._fd)
@@ -185,7 +185,7 @@ class FileSink(Unresumed):
             sync_directory(os.path.dirname(self.path) or b".")
         return (self.path,)
 
-    def _keep_old(self) -> None:
+    def _back_up_target(self) -> None:
         """Backs up the file to be replaced as a hidden hard link, if the file system supports links."""
         with contextlib.suppress(OSError):
             os.unlink(self._old)  # left by a job that was killed during its commit
@@ -193,7 +193,7 @@ class FileSink(Unresumed):
             os.link(self.path, self._old)
             self._has_old = True
 
-    def _forget_old(self) -> None:
+    def _remove_backup(self) -> None:
         if self._has_old:
             self._has_old = False
             with contextlib.suppress(OSError):
@@ -202,7 +202,7 @@ class FileSink(Unresumed):
     def settle(self) -> None:
         """Makes the commit final; see :class:`mrcore.runtime.sinks.base.Sink`."""
         self._can_undo = False
-        self._forget_old()
+        self._remove_backup()
 
     def undo(self) -> None:
         """Restores the file that the result replaced, or removes the result if it replaced none."""
@@ -217,7 +217,7 @@ class FileSink(Unresumed):
 
     def abandon(self) -> None:
         """Removes the temporary file and the backup."""
-        self._forget_old()
+        self._remove_backup()
         if self._fd >= 0:
             if _is_at(self._fd, self._temporary):  # else it was renamed just before an interrupt
                 with contextlib.suppress(OSError):
@@ -230,7 +230,7 @@ class FileSink(Unresumed):
                     os.unlink(self._temporary)
 
 
-class DescriptorSink(Unresumed):
+class DescriptorSink(NonResumableSink):
     """A sink that writes an ordered result to an open file descriptor, such as standard output.
 
     Attributes:
@@ -401,7 +401,7 @@ def local_sink(
     fd = _descriptor_of(path)
     if fd is not None:
         with writing(path):
-            if not os.get_inheritable(fd) and inherited and fd > max(_STANDARD.values()):
+            if not os.get_inheritable(fd) and inherited and fd > max(_STANDARD_DESCRIPTORS.values()):
                 raise OSError(errno.EBADF, os.strerror(errno.EBADF))
         return DescriptorSink(stdout if fd == 1 else fd, path)
     try:
@@ -448,7 +448,7 @@ def _descriptor_of(path: bytes) -> int | None:
     dev_fd, stream_name, process, proc_fd = match.groups()
     if process is not None and process.isdigit() and int(process) != os.getpid():
         return None
-    return _STANDARD[stream_name] if stream_name else int(dev_fd or proc_fd)
+    return _STANDARD_DESCRIPTORS[stream_name] if stream_name else int(dev_fd or proc_fd)
 
 
 def _is_device(status: os.stat_result) -> bool:

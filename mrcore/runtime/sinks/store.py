@@ -29,19 +29,27 @@ from mrcore.engine.spec import TaskResult
 from mrcore.engine.store_tasks import upload_part
 from mrcore.errors import MrcoreError, OutputExistsError, StoreUnavailableError, reason, shown
 from mrcore.formats.discovery.inputs import OUTPUT_SIGNS
-from mrcore.runtime.sinks.directory import BESIDE, check_flags, files_beside
+from mrcore.runtime.sinks.directory import METADATA_FILE_NAMES, check_flags, build_metadata_files
 from mrcore.runtime.sinks.part_names import with_names
-from mrcore.runtime.sinks.store_commit import COMING, MANIFEST, MARKER, MARKER_TEXT, SUCCESS, StoreCommit, check_copy
+from mrcore.runtime.sinks.store_commit import (
+    PENDING_MANIFEST,
+    MANIFEST,
+    MARKER,
+    MARKER_TEXT,
+    SUCCESS,
+    StoreCommit,
+    check_copy,
+)
 from mrcore.runtime.sinks.store_journal import NAME as BATCH
 from mrcore.runtime.sinks.store_journal import Batch, StoreJournal, read_journal, restore_files
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.locks import lock_file
 from mrcore.storage.filesystem.ownership import open_own_file, open_own_folder, others_may_write
 from mrcore.storage.filesystem.small_files import read_beginning, read_own_file
-from mrcore.storage.intermediate.work_files import foreign
+from mrcore.storage.intermediate.work_files import unmanaged_path_error
 from mrcore.storage.intermediate.workdir import LOCK, WorkDir
 from mrcore.storage.outputs.manifest import BYTES_MAX, REPORTS, is_part_name, parse_parts
-from mrcore.storage.outputs.output_guard import guard_url, job_is_running
+from mrcore.storage.outputs.output_guard import guard_url, running_job_error
 from mrcore.storage.outputs.part_list import FolderPart
 from mrcore.storage.outputs.partfile import PartWriter
 from mrcore.storage.stores import access
@@ -59,12 +67,12 @@ if TYPE_CHECKING:
     from mrcore.storage.outputs.manifest import Part
 
 WORK = "_work/"
-CLEAN_S = 5.0  # how long a failed job waits for its staged objects to be removed
-FREE_S = 1.0  # how long a job that keeps its work waits for its lease to be released
-_BESIDE = tuple([name.decode() for name in BESIDE])
+CLEANUP_TIMEOUT_S = 5.0  # how long a failed job waits for its staged objects to be removed
+LEASE_RELEASE_TIMEOUT_S = 1.0  # how long a job that keeps its work waits for its lease to be released
+_METADATA_OBJECT_NAMES = tuple([name.decode() for name in METADATA_FILE_NAMES])
 _STAGED = rf"_work/[0-9a-f]{{32}}/(?:(?:[0-9a-f]{{32}}|job|manifest)\.tmp|{BATCH})"
 # Temporary files left by a killed writer, in a store that writes by renaming.
-_HALF_PUT = r"(?:.*/)?\.[^/]+\.[0-9a-f]{16}\.mrcore"
+_PARTIAL_UPLOAD_PATTERN = r"(?:.*/)?\.[^/]+\.[0-9a-f]{16}\.mrcore"
 _ID = "result-id"
 
 
@@ -101,7 +109,7 @@ class StoreSink:
         self.is_restored = False
         self.journal: StoreJournal
         self._lease: Lease
-        self._work: _Work
+        self._work: _StoreWorkDir
 
     def files(self) -> dict[FileId, bytes]:
         """Returns no files."""
@@ -140,13 +148,13 @@ class StoreSink:
         listing = self._list()
         if not _is_complete(listing):
             return None
-        self._has_leftovers = bool(_ours(listing)) or any(re.fullmatch(WORK + LEASE, name) for name in listing)
+        self._has_leftovers = bool(_staged_names(listing)) or any(re.fullmatch(WORK + LEASE, name) for name in listing)
         if (parts := self._parts_in(listing.get(MANIFEST))) is None:
-            raise foreign(self._in(MANIFEST), "it is not an mrcore manifest", self._elsewhere)
+            raise unmanaged_path_error(self._url_in_output(MANIFEST), "it is not an mrcore manifest", self._elsewhere)
         for part in parts:
             if part.file not in listing or listing[part.file].size != part.bytes:
                 problem = f"it is no longer an object of {part.bytes} bytes: start over with {self.spelling.overwrite}"
-                raise OutputExistsError(f"output was changed: {shown(self._in(part.file))}: {problem}")
+                raise OutputExistsError(f"output was changed: {shown(self._url_in_output(part.file))}: {problem}")
         return parts
 
     def remove_leftovers(self, tmp: bytes) -> None:
@@ -179,7 +187,7 @@ class StoreSink:
 
         Work without a journal, as left by mrcore 0.11.0, counts only if its ID is that of the local work directory.
         """
-        for work_id in [key.split("/")[1] for key in _ours(listing) if key.endswith(MARKER)]:
+        for work_id in [key.split("/")[1] for key in _staged_names(listing) if key.endswith(MARKER)]:
             run, content = read_journal(f"{self._url}{WORK}{work_id}/", listing.values(), self.spelling.overwrite)
             if run or work_id == local_id:
                 return work_id, run, content
@@ -223,13 +231,13 @@ class StoreSink:
             return stored is not None and stored.size > 0
         return False
 
-    def _begin(self, tmp: bytes) -> _Work:
+    def _begin(self, tmp: bytes) -> _StoreWorkDir:
         """Locks and returns the local work directory, and creates the lease object without acquiring it."""
-        self._work = _Work(*self._lock_work(self.work_path(tmp)), self._leave)
-        self._lease = Lease(self._url + WORK, self._work.owner, self._taken)
+        self._work = _StoreWorkDir(*self._lock_work(self.work_path(tmp)), self._release_prefix)
+        self._lease = Lease(self._url + WORK, self._work.owner, self._job_running_error)
         return self._work
 
-    def _claim(self, work: _Work) -> None:
+    def _claim(self, work: _StoreWorkDir) -> None:
         """Acquires the lease and opens the journal, then either resumes the staged work or discards it."""
         previous_owner = work.owner
         if not (self.may_resume and previous_owner):
@@ -237,7 +245,7 @@ class StoreSink:
             work.owner = work.name
             work.clear()
         work_id = work.name
-        self._lease = Lease(self._url + WORK, work.owner, self._taken)
+        self._lease = Lease(self._url + WORK, work.owner, self._job_running_error)
         self._lease.claim(previous_owner)
         listing = self._list()  # list again: another job may have run between the first check and the lease
         # The second form is a temporary file of a job that is losing the race for the lease.
@@ -246,17 +254,17 @@ class StoreSink:
             {key: stored for key, stored in listing.items() if not re.fullmatch(lease_pattern, key)}, again=True
         )
         # The commit must delete the old output, so test the delete permission now.
-        if self._known(listing) or SUCCESS in listing:
+        if self._replaceable_parts(listing) or SUCCESS in listing:
             access.delete([f"{self._url}{WORK}{work_id}/{os.urandom(16).hex()}.tmp"])
         guard_url(self.path, claims=True)
-        for marker in [key for key in _ours(listing) if key.endswith(MARKER) and not self.may_resume]:
+        for marker in [key for key in _staged_names(listing) if key.endswith(MARKER) and not self.may_resume]:
             # Check before deleting these staged parts, which may be the only complete result.
             check_copy(self._url + marker.removesuffix(MARKER))
         self._open_journal(work, listing)
         if self.resumed:
             self._remove_staged([key for key in listing if not key.startswith(WORK)], keeps_coming=True)
             return
-        if self.may_resume and any(key.endswith(MARKER) for key in _ours(listing)):
+        if self.may_resume and any(key.endswith(MARKER) for key in _staged_names(listing)):
             note(
                 f"{shown(self.path)}: the journal of the interrupted job is not in {shown(work.path)}: the whole job "
                 "runs again"
@@ -266,7 +274,7 @@ class StoreSink:
         access.put(self.upload + MARKER, MARKER_TEXT)
         check_copy(self.upload)
 
-    def _open_journal(self, work: _Work, listing: Mapping[str, StoredObject]) -> None:
+    def _open_journal(self, work: _StoreWorkDir, listing: Mapping[str, StoredObject]) -> None:
         """Chooses the work ID and opens its journal.
 
         The local work directory is restored from the journal, unless the last run used this same directory.
@@ -303,15 +311,17 @@ class StoreSink:
             finally:
                 os.close(directory_fd)
         except FileNotFoundError:  # another job has just finished and removed it
-            raise self._taken() from None
+            raise self._job_running_error() from None
         except OSError as error:
-            raise foreign(path, reason(error), f"choose another location for it with {self.spelling.tmp}") from error
+            raise unmanaged_path_error(
+                path, reason(error), f"choose another location for it with {self.spelling.tmp}"
+            ) from error
         try:
             with writing(path), contextlib.suppress(BlockingIOError, FileNotFoundError):
                 lock_file(lock)
                 if os.path.samestat(os.fstat(lock), os.lstat(os.path.join(path, LOCK))):
                     return path, lock
-            raise self._taken()
+            raise self._job_running_error()
         except BaseException:
             os.close(lock)
             raise
@@ -337,13 +347,15 @@ class StoreSink:
         remedy = f"choose another prefix, or add {spelling.overwrite}, which replaces only mrcore's own objects"
         raise OutputExistsError(f"output exists: {shown(self.path)}: {remedy}")
 
-    def _known(self, listing: Mapping[str, StoredObject], new_names: Iterable[str] = ()) -> list[str]:
+    def _replaceable_parts(self, listing: Mapping[str, StoredObject], new_names: Iterable[str] = ()) -> list[str]:
         """Returns the names of the existing objects that an mrcore manifest lists.
 
         Raises:
             OutputExistsError: a foreign object has the name of a part or a metadata file, or one of ``new_names``.
         """
-        manifests = [name for name in (MANIFEST, *_ours(listing)) if name == MANIFEST or name.endswith(COMING)]
+        manifests = [
+            name for name in (MANIFEST, *_staged_names(listing)) if name == MANIFEST or name.endswith(PENDING_MANIFEST)
+        ]
         parts_by_manifest = {name: self._parts_in(listing.get(name)) for name in manifests}
         listed_names = {part.file: None for parts in parts_by_manifest.values() for part in parts or ()}
         has_manifest = any(parts is not None for parts in parts_by_manifest.values())
@@ -351,18 +363,20 @@ class StoreSink:
         for name, stored in sorted(listing.items()):
             if name == MANIFEST:
                 is_allowed = parts_by_manifest[name] is not None
-            elif name in _BESIDE:
+            elif name in _METADATA_OBJECT_NAMES:
                 is_allowed = has_manifest or (name, stored.size) == (SUCCESS, 0)
             else:
                 is_allowed = name in listed_names or not (name in new_names or is_part_name(name))
             if not is_allowed:
-                raise foreign(self._in(name), "no mrcore manifest lists it", f"move it away, or {self._elsewhere}")
+                raise unmanaged_path_error(
+                    self._url_in_output(name), "no mrcore manifest lists it", f"move it away, or {self._elsewhere}"
+                )
         return [name for name in listed_names if name in listing]
 
-    def _taken(self) -> OutputExistsError:
-        return job_is_running(self.path, self.spelling.output, self.spelling.overwrite)
+    def _job_running_error(self) -> OutputExistsError:
+        return running_job_error(self.path, self.spelling.output, self.spelling.overwrite)
 
-    def _in(self, name: str) -> bytes:
+    def _url_in_output(self, name: str) -> bytes:
         return (self._url + name).encode()
 
     # ---- the result -----------------------------------------------------------------------------
@@ -371,7 +385,7 @@ class StoreSink:
         """Returns None, because a commit never moves the tasks' outputs, which are upload receipts."""
         return None
 
-    def leave(self, fetch: object) -> bool:
+    def allow_remote_parts(self, fetch: object) -> bool:
         """Returns False, because the driver needs the tasks' upload receipts."""
         return False
 
@@ -401,11 +415,11 @@ class StoreSink:
         A failed commit can be retried; see :mod:`mrcore.runtime.sinks.store_commit`.
         """
         named_parts = with_names(self.parts, self.ending)
-        metadata = files_beside(named_parts, self.ending, job, identity, skipped)
+        metadata = build_metadata_files(named_parts, self.ending, job, identity, skipped)
         commit = StoreCommit(self._url, self.upload, self._lease, self._list, self.spelling)
         try:
             listing = self._list()
-            old_names = [*_BESIDE[1:], *self._known(listing, dict(named_parts))]
+            old_names = [*_METADATA_OBJECT_NAMES[1:], *self._replaceable_parts(listing, dict(named_parts))]
             commit.publish(
                 dict(named_parts), {name.decode(): content for name, content in metadata.items()}, listing, old_names
             )
@@ -417,13 +431,13 @@ class StoreSink:
         finally:
             self.has_begun_commit = commit.has_begun
         self._is_committed = True
-        return tuple([self._in(name) for name, _ in named_parts if name not in REPORTS])
+        return tuple([self._url_in_output(name) for name, _ in named_parts if name not in REPORTS])
 
     def _is_taken_over(self) -> bool:
         """Whether another job has taken over the lease; False if the store does not answer in time."""
         request = Request(self._lease.is_held)
         try:
-            return request.wait(CLEAN_S) and not request.result()
+            return request.wait(CLEANUP_TIMEOUT_S) and not request.result()
         except (OutputExistsError, StoreUnavailableError):
             return False
         finally:
@@ -440,7 +454,7 @@ class StoreSink:
 
     # ---- after the job --------------------------------------------------------------------------
 
-    def _leave(self, keeps_work: bool) -> None:
+    def _release_prefix(self, keeps_work: bool) -> None:
         """Releases the lease, and removes the staged objects unless ``keeps_work`` is set.
 
         After a failure the wait has a timeout, so that an unresponsive store does not delay the error.
@@ -451,7 +465,8 @@ class StoreSink:
             if not keeps_work and (upload or is_committed):
                 listing = self._list(WORK if is_committed else "")
                 is_consistent = (
-                    not any(name == MANIFEST or name.endswith(COMING) for name in listing) or SUCCESS in listing
+                    not any(name == MANIFEST or name.endswith(PENDING_MANIFEST) for name in listing)
+                    or SUCCESS in listing
                 )
                 if lease.is_held():  # checked after listing, so the listing has no objects of a later job
                     is_clean = is_consistent or is_committed
@@ -467,10 +482,12 @@ class StoreSink:
         upload = self.upload
         is_committed = self._is_committed
         if upload:
-            self.journal.close(FREE_S)
+            self.journal.close(LEASE_RELEASE_TIMEOUT_S)
         request = Request(clean_up)
         try:
-            if (is_committed and not keeps_work) or request.wait(FREE_S if keeps_work else CLEAN_S):
+            if (is_committed and not keeps_work) or request.wait(
+                LEASE_RELEASE_TIMEOUT_S if keeps_work else CLEANUP_TIMEOUT_S
+            ):
                 request.result()
         except MrcoreError as error:
             if self._is_committed:
@@ -485,13 +502,13 @@ class StoreSink:
         The work markers are deleted first, so that no run resumes work whose parts are gone. With ``keeps_coming``,
         pending manifests are kept.
         """
-        names = [name for name in _ours(listing) if not (keeps_coming and name.endswith(COMING))]
+        names = [name for name in _staged_names(listing) if not (keeps_coming and name.endswith(PENDING_MANIFEST))]
         access.delete([self._url + name for name in names if name.endswith(MARKER)])
-        partial_uploads = [name for name in listing if re.fullmatch(_HALF_PUT, name)]
+        partial_uploads = [name for name in listing if re.fullmatch(_PARTIAL_UPLOAD_PATTERN, name)]
         access.delete([self._url + name for name in (*names, *partial_uploads) if not name.endswith(MARKER)])
 
 
-def _ours(listing: Iterable[str]) -> list[str]:
+def _staged_names(listing: Iterable[str]) -> list[str]:
     """Returns the names in a listing that are mrcore's staged objects under ``_work/ID/``."""
     return [name for name in listing if name.startswith(WORK) and re.fullmatch(_STAGED, name)]
 
@@ -501,11 +518,11 @@ def _is_complete(listing: Collection[str]) -> bool:
 
     A commit deletes ``_SUCCESS`` before writing its pending manifest, so if both exist, that commit has finished.
     """
-    markers = [name for name in _ours(listing) if name.endswith(MARKER)]
-    return SUCCESS in listing and all(name.removesuffix(MARKER) + COMING in listing for name in markers)
+    markers = [name for name in _staged_names(listing) if name.endswith(MARKER)]
+    return SUCCESS in listing and all(name.removesuffix(MARKER) + PENDING_MANIFEST in listing for name in markers)
 
 
-class _Work(WorkDir):
+class _StoreWorkDir(WorkDir):
     """The local work directory of a store sink. Closing it also releases the work in the store.
 
     Args:

@@ -37,11 +37,11 @@ if TYPE_CHECKING:
 
 SUCCESS = "_SUCCESS"
 MANIFEST = "_manifest.json"
-COMING = "manifest.tmp"
+PENDING_MANIFEST = "manifest.tmp"
 MARKER = "job.tmp"
 MARKER_TEXT = b"staged parts of an unfinished mrcore job\n"
 RANGES_IN_FLIGHT = 64  # concurrent range copies, across all large parts
-COPY_S = 600.0  # the timeout for copies that a store accepts and completes later, as Azure does
+ASYNC_COPY_TIMEOUT_S = 600.0  # the timeout for copies that a store accepts and completes later, as Azure does
 
 
 class StoreCommit:
@@ -59,7 +59,7 @@ class StoreCommit:
         self._lease = lease
         self._list = list_all
         self._spelling = spelling
-        self._coming = (upload + COMING)[len(url) :]
+        self._pending_manifest_name = (upload + PENDING_MANIFEST)[len(url) :]
         self._has_copied_here = False
         self.has_begun = False
 
@@ -67,7 +67,11 @@ class StoreCommit:
         self, named_parts: Mapping[str, TaskResult], metadata: Mapping[str, bytes], listing: Listing, old: list[str]
     ) -> None:
         """Replaces the objects named in ``old`` with the staged parts and their metadata files."""
-        earlier_manifest = access.read_small(listing[self._coming], BYTES_MAX) if self._coming in listing else b""
+        earlier_manifest = (
+            access.read_small(listing[self._pending_manifest_name], BYTES_MAX)
+            if self._pending_manifest_name in listing
+            else b""
+        )
         moves = self._moves(named_parts, listing, earlier_manifest)
         obsolete = [name for name in old if name in listing and name not in named_parts and name not in metadata]
         self._lease.check()
@@ -82,7 +86,9 @@ class StoreCommit:
         deleted = _to_delete_first(obsolete, named_parts, earlier_manifest)
         self._delete(deleted)
         replaces = {name: listing[name].version for name in moves if name in listing}
-        self._put(self._coming, json.dumps(json.loads(metadata[MANIFEST]) | {"replaces": replaces}).encode())
+        self._put(
+            self._pending_manifest_name, json.dumps(json.loads(metadata[MANIFEST]) | {"replaces": replaces}).encode()
+        )
         # Step 2: copy the parts. Only a failure of the first copy can be rolled back.
         if SUCCESS in listing and moves and not earlier_manifest:
             largest = max(moves, key=lambda name: moves[name].size)  # the likeliest to be refused
@@ -130,7 +136,7 @@ class StoreCommit:
     def _abort_earlier_copies(self, listing: Listing) -> None:
         """Aborts the multipart uploads left by drivers that were killed during their commits."""
         for name, stored in listing.items():
-            if name.startswith("_work/") and name.endswith(COMING):
+            if name.startswith("_work/") and name.endswith(PENDING_MANIFEST):
                 urls = [self._url + part.file for part in parse_parts(access.read_small(stored, BYTES_MAX)) or ()]
                 list(in_parallel(functools.partial(copying.abort_copies, guard=self._lease.check), urls))
 
@@ -145,7 +151,7 @@ class StoreCommit:
                 with contextlib.suppress(MrcoreError):
                     if _visible(self._list()) == _visible(before):
                         # Together with _SUCCESS, the pending manifest would mark this job as complete.
-                        self._delete([self._coming])
+                        self._delete([self._pending_manifest_name])
                         self._put(SUCCESS, b"")
             raise
 
@@ -162,9 +168,9 @@ class StoreCommit:
             refusals = list(in_parallel(functools.partial(move, RANGES_IN_FLIGHT // len(batch)), batch))
             for name, refusal in zip(batch, refusals, strict=True):
                 if refusal:
-                    self._copy_here(moves[name], name, refusal)
+                    self._copy_through_driver(moves[name], name, refusal)
 
-    def _copy_here(self, staged: StoredObject, name: str, refusal: str) -> None:
+    def _copy_through_driver(self, staged: StoredObject, name: str, refusal: str) -> None:
         """Copies a part by downloading and uploading it. The memory budget allows only one such copy at a time."""
         if not self._has_copied_here:
             problem = f"the store cannot copy a part of {staged.size:,} bytes ({refusal})"
@@ -176,7 +182,7 @@ class StoreCommit:
 
     def _await_copies(self, named_parts: Mapping[str, TaskResult]) -> None:
         """Polls until every part has its full size; raises if a part is missing or the timeout expires."""
-        deadline = time.monotonic() + COPY_S
+        deadline = time.monotonic() + ASYNC_COPY_TIMEOUT_S
         pause = 0.1
         while True:
             sizes = {name: stored.size for name, stored in self._list().items()}

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.skipped import Skipped
     from mrcore.storage.intermediate.workdir import WorkDir
 
-NEW_BYTES = 8 << 20  # the size limit of a create-only request, which holds the whole object in memory
+CREATE_ONLY_BYTES_MAX = 8 << 20  # the size limit of a create-only request, which holds the whole object in memory
 
 
 class ObjectSink(FileSink):
@@ -65,12 +65,12 @@ class ObjectSink(FileSink):
             self._is_checked = self._check_absent()
             access.check_put(self._url)
             if not self._is_checked and not access.sends_conditions(self._url):
-                raise self._unknown()
+                raise self._existence_unknown_error()
         self._folder = temporary(self._tmp or default_tmp())
         self._temporary = self._folder.file("result")
         try:
             with writing(self._temporary):
-                self._fd = self._make()
+                self._fd = self._create_temporary_file()
         except BaseException:
             self.abandon()
             raise
@@ -90,14 +90,14 @@ class ObjectSink(FileSink):
                 return False
             raise
         if exists:
-            raise self._exists()
+            raise self._output_exists_error()
         return True
 
-    def _unknown(self) -> OutputExistsError:
+    def _existence_unknown_error(self) -> OutputExistsError:
         problem = f"cannot tell whether the output exists: {shown(self._url)}: only_writer sends no conditional write"
         return OutputExistsError(f"{problem}: grant s3:ListBucket and s3:GetObject, or add {self.spelling.overwrite}")
 
-    def _exists(self) -> OutputExistsError:
+    def _output_exists_error(self) -> OutputExistsError:
         remedy = f"choose another name, or replace it with {self.spelling.overwrite}"
         return OutputExistsError(f"output exists: {shown(self._url)}: {remedy}")
 
@@ -107,7 +107,7 @@ class ObjectSink(FileSink):
         """Uploads the file. Without ``overwrite``, a small object is written with an atomic create-only request."""
         guard_url(self.path, claims=True)  # claimed only now, because the job has left nothing in the store so far
         with open(self._temporary, "rb") as file:
-            if not self._overwrite and os.fstat(file.fileno()).st_size <= NEW_BYTES:
+            if not self._overwrite and os.fstat(file.fileno()).st_size <= CREATE_ONLY_BYTES_MAX:
                 is_written = access.put_new(self._url, file.read())
             elif self._check_absent():
                 access.put(self._url, file)
@@ -115,7 +115,7 @@ class ObjectSink(FileSink):
             else:
                 is_written = access.put_new_file(self._url, file)
         if not is_written:
-            raise self._exists()
+            raise self._output_exists_error()
         if not self._is_checked:
             self._note_if_unreadable()
         self.abandon()

@@ -18,7 +18,7 @@ from mrcore.plan.nodes import Select, Write
 from mrcore.plan.properties import schema_of
 from mrcore.plan.rewrite.output_types import with_output_types
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
-from mrcore.runtime.sinks.base import Unresumed
+from mrcore.runtime.sinks.base import NonResumableSink
 from mrcore.runtime.sinks.spelling import PYTHON
 from mrcore.storage.intermediate.owned_folder import OwnedFolder
 from mrcore.storage.intermediate.workdir import WorkDir, temporary
@@ -96,7 +96,7 @@ def _as_inferred(column: Column, typed: Column) -> Column:
     return replace(column, arrow=name_of(inferred_type(output_type(typed)), "") if has_own_type(typed) else "")
 
 
-class TableSink(Unresumed):
+class TableSink(NonResumableSink):
     """A sink that concatenates ordered parts, Arrow files or in-memory record batches, into a pyarrow table.
 
     Args:

@@ -69,7 +69,7 @@ class SplitAligner:
         self._scan([(file, rest) for file in files if (rest := file.rest())], certain=True, in_driver=is_small)
         for file in files:
             file.verify()
-        return [self._moved(spec) for spec in specs]
+        return [self._with_aligned_spans(spec) for spec in specs]
 
     def _scan(
         self,
@@ -92,7 +92,7 @@ class SplitAligner:
             for span, rows in zip(spans, result.row_ranges, strict=False):  # a task stops at a row that is too long
                 file.record(span.stop, rows)
 
-    def _moved(self, spec: TaskSpec) -> TaskSpec:
+    def _with_aligned_spans(self, spec: TaskSpec) -> TaskSpec:
         """Returns the spec with its spans moved to the verified row boundaries."""
         from mrcore.engine.scan.row_boundaries import is_cut
 

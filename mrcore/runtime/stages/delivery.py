@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.stage_steps import StageSteps
     from mrcore.storage.outputs.part_list import FolderPart
 
-LINES_A_BLOCK = 10_000  # the block size for text that the driver writes itself
+DRIVER_LINES_PER_BLOCK = 10_000  # the block size for text that the driver writes itself
 
 
 class Delivery:
@@ -92,7 +92,7 @@ class Delivery:
         """The URL prefix to which tasks upload the parts; empty if they write local files."""
         return "" if (sink := resumable(self.sink)) is None else sink.upload
 
-    def leave(self, fetch: Callable[[Iterable[bytes]], None]) -> bool:
+    def allow_remote_parts(self, fetch: Callable[[Iterable[bytes]], None]) -> bool:
         """Returns whether the parts may stay on the workers, because the driver does not need to open them.
 
         Args:
@@ -101,7 +101,7 @@ class Delivery:
         emit = self._stage.emit
         if self.sink is None or self.sink.ordered or self._stage.ordered:  # this process may have to merge them
             return False
-        return isinstance(emit, Lines) and not emit.folders and self.sink.leave(fetch)
+        return isinstance(emit, Lines) and not emit.folders and self.sink.allow_remote_parts(fetch)
 
     @property
     def may_place(self) -> bool:
@@ -115,7 +115,7 @@ class Delivery:
         Repeated calls return the same targets, because a step may be rerun.
         """
         if self._placed is None and self._direct is not None and isinstance(self._stage.emit, Lines):
-            self._begin()
+            self._write_header_once()
             if (ranges := self._direct.reserve(sizes)) is not None:
                 writers = min(max(1, self._workers), len(ranges))
                 self._placed = [replace(target, into=replace(into, writers=writers)) for into in ranges]
@@ -126,7 +126,7 @@ class Delivery:
         if part.uploaded is not None or (self._lines is not None and self._lines.folders):
             self._take_listed(part)
             return
-        self._begin()
+        self._write_header_once()
         self.records += part.records_out
         self.types.append(part.types)
         if self._file is not None and self._placed is None:
@@ -172,8 +172,8 @@ class Delivery:
             self.records += len(lines)
             self._keep_lines(lines)
             return
-        starts = range(0, len(lines), LINES_A_BLOCK)
-        self.write((b"".join(lines[start : start + LINES_A_BLOCK]) for start in starts), len(lines))
+        starts = range(0, len(lines), DRIVER_LINES_PER_BLOCK)
+        self.write((b"".join(lines[start : start + DRIVER_LINES_PER_BLOCK]) for start in starts), len(lines))
 
     def take_elements(self, elements: Iterable[Any]) -> None:
         """Keeps all elements of the result for the caller, up to the stage's limit."""
@@ -191,7 +191,7 @@ class Delivery:
     def write(self, blocks: Iterable[bytes], records: int) -> None:
         """Writes text produced by the driver to the sink."""
         assert self.sink is not None
-        self._begin()
+        self._write_header_once()
         if self._file is not None:
             self._file.write(blocks)
         elif self._lines is not None and self._lines.text is not None:  # the only part of a directory
@@ -204,11 +204,11 @@ class Delivery:
 
     def finish(self) -> None:
         """Completes the result after all stages have run. The header is written even if there were no parts."""
-        self._begin()
+        self._write_header_once()
         if self._file is not None:
             self.bytes += self._file.finish()
 
-    def _begin(self) -> None:
+    def _write_header_once(self) -> None:
         if head := self._head:
             self._head = b""
             self.write((head,), 0)
@@ -225,10 +225,10 @@ class Delivery:
 
 def listed_parts(result: TaskResult) -> list[tuple[bytes, FolderPart]]:
     """Returns the files that a task has listed, each with its path or URL."""
-    from mrcore.storage.outputs.part_list import beside, read_list
+    from mrcore.storage.outputs.part_list import listed_part_path, read_list
 
     if result.uploaded is None:
-        return [(beside(result.output, part), part) for part in read_list(result.output)]
+        return [(listed_part_path(result.output, part), part) for part in read_list(result.output)]
     from mrcore.engine.store_tasks import read_receipt
 
     return [(part.name, part) for part in read_receipt(result.output)]

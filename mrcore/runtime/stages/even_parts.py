@@ -10,7 +10,7 @@ import os
 
 from mrcore.engine.spec import DivideElements, Elements, ElementSource, PartWrite, TaskSpec
 from mrcore.executors.base import Step
-from mrcore.runtime.stages.left_parts import LeftPart
+from mrcore.runtime.stages.left_parts import MaterializedPart
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 
-def leave_even_parts(steps: StageSteps, index: int, results: Sequence[TaskResult], count: int) -> None:
+def materialize_even_parts(steps: StageSteps, index: int, results: Sequence[TaskResult], count: int) -> None:
     """Replaces a stage's task outputs with one run file of ``count`` equally sized partitions."""
     paths = [result.output for result in results]
     total = sum(result.records_out for result in results)
@@ -31,7 +31,9 @@ def leave_even_parts(steps: StageSteps, index: int, results: Sequence[TaskResult
     spec = TaskSpec(
         0, source, (DivideElements(counts),), PartWrite("elements"), steps.grant.memory, steps.grant.survives
     )
-    part = LeftPart(steps.execution.work.file(f"lines-{index}-0"), 0, sum(result.payload for result in results), count)
+    part = MaterializedPart(
+        steps.execution.work.file(f"lines-{index}-0"), 0, sum(result.payload for result in results), count
+    )
     # Up to mrcore 0.11.0 this copy was not a step, so a resumed job whose readers have finished may no longer have its
     # input.
     if index in steps.read or steps.numbers.is_next_done(index):

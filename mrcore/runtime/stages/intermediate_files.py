@@ -17,7 +17,7 @@ from mrcore.formats.discovery.inputs import Input
 from mrcore.formats.row_form import TextLines, file_format
 from mrcore.plan.physical.scans import Files
 from mrcore.plan.physical.sizing import size_intermediate
-from mrcore.runtime.stages.left_parts import LeftPart, span_of
+from mrcore.runtime.stages.left_parts import MaterializedPart, span_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -50,7 +50,7 @@ def provide_files(steps: StageSteps, index: int) -> None:
         steps.sizing = sizing._replace(splits=sizing.splits | {(index, number): splits})
 
 
-def _one_file(steps: StageSteps, index: int, number: int, parts: Sequence[LeftPart]) -> LeftPart:
+def _one_file(steps: StageSteps, index: int, number: int, parts: Sequence[MaterializedPart]) -> MaterializedPart:
     """Concatenates the parts of a source into one file, because documents are identified by position in it."""
     source = steps.graph.stages[index].sources[number]
     assert source.files_of is not None and isinstance(source.read, Files) and source.read.form is not None
@@ -62,7 +62,7 @@ def _one_file(steps: StageSteps, index: int, number: int, parts: Sequence[LeftPa
         return parts[0]._replace(name=name)
     (joined,) = concatenate(steps, index, [[span_of(part) for part in parts]], PartWrite(table=lines.table))
     steps.left.hold(index, [joined.output])
-    return LeftPart(joined.output, joined.bytes_out, joined.bytes_out, name=name)
+    return MaterializedPart(joined.output, joined.bytes_out, joined.bytes_out, name=name)
 
 
 def concatenate(

@@ -24,7 +24,7 @@ import itertools
 
 from mrcore.engine.spec import PartWrite, ShuffleWrite
 from mrcore.plan.physical.outputs import ElementParts, Elements, Number, RowSlice, Top
-from mrcore.runtime.stages.left_parts import LeftPart, left_part, remove_file, run_parts
+from mrcore.runtime.stages.left_parts import MaterializedPart, materialized_part, remove_file, run_parts
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -89,17 +89,17 @@ class PartJoiner:
         if self._delivery is not None:
             self._deliver(self._delivery, parts[self._delivered :], by_key=by_key)
         elif by_key:
-            self._leave_merged(parts)
+            self._materialize_merged(parts)
         elif isinstance(emit, ElementParts):
-            from mrcore.runtime.stages.even_parts import leave_even_parts
+            from mrcore.runtime.stages.even_parts import materialize_even_parts
 
-            leave_even_parts(self._steps, self._index, parts, emit.parts)
+            materialize_even_parts(self._steps, self._index, parts, emit.parts)
         elif isinstance(emit, RowSlice):
-            self._leave_slice([left_part(part) for part in parts], emit)
+            self._materialize_slice([materialized_part(part) for part in parts], emit)
         elif self._stage.limit is not None:
-            self._leave_first(parts, self._stage.limit)
+            self._materialize_first(parts, self._stage.limit)
         else:
-            self._steps.left.put(self._index, [self._left(part) for part in parts])
+            self._steps.left.put(self._index, [self._describe_part(part) for part in parts])
         return len(parts)
 
     def _must_merge(self, parts: Sequence[TaskResult]) -> bool:
@@ -141,7 +141,7 @@ class PartJoiner:
                 from mrcore.engine.parts.key_rows import write_rows
 
                 write_rows(output, [text])
-        self._steps.left.put(self._index, [_left_of(output)])
+        self._steps.left.put(self._index, [_describe_driver_part(output)])
 
     # ---- for a final stage--------------------------------------------------------------------
 
@@ -173,40 +173,44 @@ class PartJoiner:
 
     # ---- for later stages ---------------------------------------------------------------------
 
-    def _leave_merged(self, parts: Sequence[TaskResult]) -> None:
+    def _materialize_merged(self, parts: Sequence[TaskResult]) -> None:
         """Merges the parts into one key-ordered file for later stages; keeps them too if a reader needs no order."""
         stage_outputs = self._steps.left
         limit = self._stage.limit
-        columns = self._stage.left_columns
+        columns = self._stage.materialized_columns
         paths = [part.output for part in parts]
         self._steps.executor.fetch(paths)
         if columns is not None:
             with self._open_part(PartWrite(columns=columns)) as rows:
                 self._merger().write_lines(parts, rows)
             if isinstance(self._stage.emit, RowSlice):
-                self._leave_slice([_left_of(rows)], self._stage.emit)
+                self._materialize_slice([_describe_driver_part(rows)], self._stage.emit)
             else:
-                stage_outputs.put(self._index, [_left_of(rows)])
+                stage_outputs.put(self._index, [_describe_driver_part(rows)])
             stage_outputs.drop(self._index, paths)
             return
         merged = self._merger().write_merged(parts, self._new_path(), limit)
-        stage_outputs.put(self._index, [self._left(part) for part in parts] if limit is None else [merged], merged)
+        stage_outputs.put(
+            self._index, [self._describe_part(part) for part in parts] if limit is None else [merged], merged
+        )
         if limit is not None or stage_outputs.readers_in_order(self._index) == self._steps.graph.readers[self._index]:
             stage_outputs.drop(self._index, paths)  # no stage reads the unmerged parts
 
-    def _leave_slice(self, parts: Sequence[LeftPart], row_slice: RowSlice) -> None:
-        from mrcore.runtime.stages.row_slices import leave_slice
+    def _materialize_slice(self, parts: Sequence[MaterializedPart], row_slice: RowSlice) -> None:
+        from mrcore.runtime.stages.row_slices import materialize_slice
 
-        leave_slice(self._steps, self._index, parts, row_slice)
+        materialize_slice(self._steps, self._index, parts, row_slice)
 
-    def _leave_first(self, parts: Sequence[TaskResult], limit: int) -> None:
+    def _materialize_first(self, parts: Sequence[TaskResult], limit: int) -> None:
         """Keeps the first ``limit`` elements for later stages. At least one part is kept, even if ``limit`` is 0."""
-        needed_parts: list[LeftPart] = []
+        needed_parts: list[MaterializedPart] = []
         unused_paths: list[bytes] = []
         for part in parts:
             is_needed = limit > 0 or not needed_parts
             if is_needed and part.records_out <= limit:
-                needed_parts.append(left_part(part)._replace(payload=part.raw_bytes or part.payload or part.bytes_out))
+                needed_parts.append(
+                    materialized_part(part)._replace(payload=part.raw_bytes or part.payload or part.bytes_out)
+                )
             else:
                 unused_paths.append(part.output)
                 if is_needed:
@@ -215,20 +219,20 @@ class PartJoiner:
         self._steps.left.put(self._index, needed_parts)
         self._steps.left.drop(self._index, unused_paths)
 
-    def _shortened(self, part: TaskResult, count: int) -> LeftPart:
+    def _shortened(self, part: TaskResult, count: int) -> MaterializedPart:
         """Copies the first ``count`` elements of a part to a new file, and returns it."""
-        if (columns := self._stage.left_columns) is not None:
+        if (columns := self._stage.materialized_columns) is not None:
             from mrcore.runtime.stages.row_slices import copy_rows
 
-            return copy_rows(self._steps, self._index, columns, [(left_part(part), range(count))])[0]
+            return copy_rows(self._steps, self._index, columns, [(materialized_part(part), range(count))])[0]
         self._steps.executor.fetch([part.output])
         if self._kind == "run":
             return self._merger().write_first(part, self._new_path(), count)
         with self._open_part(PartWrite()) as output:
             output.append_first(part.output, count)
-        return _left_of(output)
+        return _describe_driver_part(output)
 
-    def _left(self, part: TaskResult) -> LeftPart:
+    def _describe_part(self, part: TaskResult) -> MaterializedPart:
         """Describes a task's output for later stages, with the payload size that sets their partition count.
 
         That count also determines their part files.
@@ -239,7 +243,7 @@ class PartJoiner:
             payload = part.bytes_out
         elif len(self._steps.graph.readers[self._index]) > 1 and not self._target.measures_text:
             payload = part.raw_bytes or payload
-        return left_part(part)._replace(payload=payload)
+        return materialized_part(part)._replace(payload=payload)
 
     def _open_part(self, target: PartWrite) -> Part:
         return self._steps.open_part(f"merged-{self._index}", target)
@@ -251,9 +255,9 @@ class PartJoiner:
         return path
 
 
-def _left_of(part: Part) -> LeftPart:
+def _describe_driver_part(part: Part) -> MaterializedPart:
     """Describes a file that the driver has written, for the stages that read it."""
-    return LeftPart(part.path, part.size, part.payload, raw_bytes=part.raw_bytes, rows=part.rows)
+    return MaterializedPart(part.path, part.size, part.payload, raw_bytes=part.raw_bytes, rows=part.rows)
 
 
 def _best_lines(paths: Sequence[bytes], count: int) -> list[bytes]:

@@ -9,10 +9,10 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.spec import TaskResult
-    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.left_parts import MaterializedPart
 
 
-def key_type_of(runs: Sequence[LeftPart], maps: Sequence[TaskResult]) -> str:
+def key_type_of(runs: Sequence[MaterializedPart], maps: Sequence[TaskResult]) -> str:
     """Returns the common type of the keys in earlier run files and in map outputs; empty if there are no keys.
 
     Raises:
@@ -41,7 +41,7 @@ def key_type_of(runs: Sequence[LeftPart], maps: Sequence[TaskResult]) -> str:
     return common
 
 
-def guess_key_type(runs: Sequence[LeftPart], maps: Sequence[TaskResult]) -> str:
+def guess_key_type(runs: Sequence[MaterializedPart], maps: Sequence[TaskResult]) -> str:
     """Guesses the type of all keys from the map tasks finished so far; empty if they allow no guess.
 
     A resumed job may get the results in a different order, and must not mistake a wrong guess of its first run for the

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.budget import DiskBudget
 
 
-class LeftPart(NamedTuple):
+class MaterializedPart(NamedTuple):
     """One file of a stage's materialized output: text, a column file or a run file.
 
     Attributes:
@@ -60,9 +60,9 @@ class LeftPart(NamedTuple):
     is_reversed: bool = False
 
 
-def left_part(result: TaskResult) -> LeftPart:
+def materialized_part(result: TaskResult) -> MaterializedPart:
     """Describes the column file or element file that a task wrote, for the stages that read it."""
-    return LeftPart(
+    return MaterializedPart(
         result.output,
         result.bytes_out,
         result.payload,
@@ -72,16 +72,18 @@ def left_part(result: TaskResult) -> LeftPart:
     )
 
 
-def run_parts(results: Sequence[TaskResult], partitions: int = 1) -> list[LeftPart]:
+def run_parts(results: Sequence[TaskResult], partitions: int = 1) -> list[MaterializedPart]:
     """Returns the run files that tasks wrote for the reduce tasks of later stages, without the empty ones."""
     return [
-        LeftPart(run.output, run.bytes_out, 0, partitions, run.key_type, run.tokens, run.raw_bytes, samples=run.samples)
+        MaterializedPart(
+            run.output, run.bytes_out, 0, partitions, run.key_type, run.tokens, run.raw_bytes, samples=run.samples
+        )
         for run in results
         if run.records_out
     ]
 
 
-class LeftParts:
+class StageOutputs:
     """The materialized outputs of a job's stages, each kept until its last reader has finished.
 
     Args:
@@ -97,15 +99,15 @@ class LeftParts:
         self._graph = graph
         self._is_resumable = is_resumable
         self.executor: Executor
-        self._parts: dict[int, Sequence[LeftPart]] = {}
-        self._merged: dict[int, LeftPart] = {}
-        self._spare: dict[int, list[bytes]] = {}
-        self._held: dict[int, list[bytes]] = {}
+        self._parts: dict[int, Sequence[MaterializedPart]] = {}
+        self._merged: dict[int, MaterializedPart] = {}
+        self._unread_paths: dict[int, list[bytes]] = {}
+        self._scratch_paths: dict[int, list[bytes]] = {}
         self._deferred: dict[int, Pipeline] = {}
         self._finished: set[int] = set()
         self.tables: dict[tuple[int, int], Sequence[Table]] = {}
 
-    def put(self, stage: int, parts: Sequence[LeftPart], merged: LeftPart | None = None) -> None:
+    def put(self, stage: int, parts: Sequence[MaterializedPart], merged: MaterializedPart | None = None) -> None:
         """Registers the output of a finished stage.
 
         Args:
@@ -137,7 +139,7 @@ class LeftParts:
 
     def hold(self, stage: int, paths: Sequence[bytes]) -> None:
         """Keeps files that a stage has written for its own later steps, until it is finished."""
-        self._held.setdefault(stage, []).extend(paths)
+        self._scratch_paths.setdefault(stage, []).extend(paths)
 
     def sides(self, stage: int, source: int) -> tuple[RowSource, ...]:
         """Returns the sources of the broadcast join tables that the tasks of one stage source probe."""
@@ -150,11 +152,11 @@ class LeftParts:
     def drop(self, stage: int, paths: Sequence[bytes]) -> None:
         """Removes task outputs that no stage reads: now, or in a resumable job together with the stage's output."""
         if self._is_resumable:
-            self._spare.setdefault(stage, []).extend(paths)
+            self._unread_paths.setdefault(stage, []).extend(paths)
         else:
             self.executor.remove(paths)
 
-    def read_by(self, reader: int, stage: int) -> Sequence[LeftPart]:
+    def read_by(self, reader: int, stage: int) -> Sequence[MaterializedPart]:
         """Returns the files of the earlier ``stage`` that the stage ``reader`` should read."""
         if stage in self._merged and reader in self.readers_in_order(stage):
             return (self._merged[stage],)
@@ -175,11 +177,11 @@ class LeftParts:
             or any(source.read == OrderedOutput(stage) for source in stages[reader].sources)
         ]
 
-    def of(self, stage: int) -> Sequence[LeftPart]:
+    def of(self, stage: int) -> Sequence[MaterializedPart]:
         """Returns the output of a stage: the merged file if there is one, else all parts."""
         return (self._merged[stage],) if stage in self._merged else self._parts[stage]
 
-    def let_go(self, finished_stage: int) -> None:
+    def release_finished(self, finished_stage: int) -> None:
         """Marks a stage as finished, and removes its output and its inputs unless an unfinished stage reads them.
 
         A deferred stage counts as finished only when all of its readers are, which may release its inputs in turn.
@@ -187,7 +189,7 @@ class LeftParts:
         finished = [] if finished_stage in self._deferred else [finished_stage]
         for index in finished:  # the list grows during the loop
             self._finished.add(index)
-            if scratch_paths := self._held.pop(index, None):
+            if scratch_paths := self._scratch_paths.pop(index, None):
                 self.drop(index, scratch_paths)
             for stage in dict.fromkeys((index, *self._graph.stages[index].reads)):
                 if self._graph.stages[stage].kept or not self._finished.issuperset(self._graph.readers[stage]):
@@ -198,15 +200,15 @@ class LeftParts:
                 paths = [part.path for part in self._parts.pop(stage, ())]
                 if merged:
                     paths.append(merged.path)
-                self.executor.remove([*paths, *self._spare.pop(stage, ())])
+                self.executor.remove([*paths, *self._unread_paths.pop(stage, ())])
 
 
-def spans_of(parts: Sequence[LeftPart]) -> tuple[Span, ...]:
+def spans_of(parts: Sequence[MaterializedPart]) -> tuple[Span, ...]:
     """Returns a whole-file span for each column file that has rows."""
     return tuple([span_of(part) for part in parts if part.rows])
 
 
-def span_of(part: LeftPart) -> Span:
+def span_of(part: MaterializedPart) -> Span:
     """Returns a span that covers a whole materialized or cached file."""
     name = part.path if part.is_cached else os.path.basename(part.path)
     return Span(name, 0, part.size, part.size, NO_DOCUMENT, raw=True, rows=part.first_row, backward=part.is_reversed)

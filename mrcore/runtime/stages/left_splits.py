@@ -14,10 +14,12 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import Span
     from mrcore.plan.physical.stages import Source, StageGraph
-    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.left_parts import MaterializedPart
 
 
-def split_left(files: Sequence[Span], graph: StageGraph, index: int, source: Source, slots: int) -> list[Span]:
+def split_materialized_lines(
+    files: Sequence[Span], graph: StageGraph, index: int, source: Source, slots: int
+) -> list[Span]:
     """Splits materialized text files into one span per map task, in order.
 
     Args:
@@ -37,7 +39,7 @@ def split_left(files: Sequence[Span], graph: StageGraph, index: int, source: Sou
 
 
 def split_rows(
-    parts: Sequence[LeftPart], graph: StageGraph, index: int, source: Source, slots: int
+    parts: Sequence[MaterializedPart], graph: StageGraph, index: int, source: Source, slots: int
 ) -> list[tuple[Span, ...]]:
     """Returns the spans of each map task of a source that reads column files, in order."""
     files = [span_of(part) for part in parts]

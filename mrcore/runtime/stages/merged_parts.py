@@ -17,7 +17,7 @@ from mrcore.engine.spec import MergeLines, PartWrite, RunSource, TaskSpec
 from mrcore.engine.value_pickles import loads
 from mrcore.executors.base import Step
 from mrcore.kernels.python.output import elements_of, first_elements, lines_of, put_typed
-from mrcore.runtime.stages.left_parts import LeftPart, remove_file
+from mrcore.runtime.stages.left_parts import MaterializedPart, remove_file
 from mrcore.runtime.stages.reduce_ranges import ALL_COLUMNS, choose_ranges, samples_for
 from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 
@@ -82,7 +82,7 @@ class PartMerger:
         if any(differ(part.types, types) for part in parts):
             return None
         names = tuple([os.path.basename(part.output) for part in parts])
-        target = PartWrite(table=stage.table, columns=stage.left_columns)
+        target = PartWrite(table=stage.table, columns=stage.materialized_columns)
         specs = [
             TaskSpec(task, RunSource(names=names, keys=keys), (MergeLines(),), target, steps.grant.memory, sync=False)
             for task, keys in enumerate(ranges)
@@ -124,7 +124,7 @@ class PartMerger:
             for chunk in merging.final("records", None):
                 output.write(lines_of(chunk))
 
-    def write_merged(self, parts: Sequence[TaskResult], path: bytes, limit: int | None) -> LeftPart:
+    def write_merged(self, parts: Sequence[TaskResult], path: bytes, limit: int | None) -> MaterializedPart:
         """Merges the elements of all parts into one run file, in slices that separate tasks can read.
 
         Args:
@@ -135,11 +135,11 @@ class PartMerger:
         with self._merging(parts) as merging:
             merge = merging.final("records", None)
             blocks = ((block, merge.records_out, payload) for block in merge)
-            return self._write(path, slices, blocks if limit is None else _first(merge, limit))
+            return self._write(path, slices, blocks if limit is None else _limit_blocks(merge, limit))
 
-    def write_first(self, part: TaskResult, path: bytes, count: int) -> LeftPart:
+    def write_first(self, part: TaskResult, path: bytes, count: int) -> MaterializedPart:
         """Copies the first ``count`` elements of a part to a new run file. They need not have keys."""
-        return self._write(path, 1, _first(_blocks_of(part), count))
+        return self._write(path, 1, _limit_blocks(_blocks_of(part), count))
 
     def _merging(self, parts: Sequence[TaskResult]) -> Merging:
         from mrcore.engine.shuffle.merging import Limits, Merging, find_runs
@@ -161,7 +161,7 @@ class PartMerger:
         remove_file(part.output, self._disk)
         return replace(part, output=run.path, types=types)
 
-    def _write(self, path: bytes, slices: int, blocks: Iterable[tuple[Buffer, int, int]]) -> LeftPart:
+    def _write(self, path: bytes, slices: int, blocks: Iterable[tuple[Buffer, int, int]]) -> MaterializedPart:
         """Writes blocks to a run file, starting a new partition about every ``SLICE_BYTES``.
 
         Args:
@@ -187,7 +187,7 @@ class PartMerger:
                 records = cumulative_records
                 total_payload = payload
             file.end(slice_index, records - records_before_slice)
-        return LeftPart(path, file.size, total_payload, slice_index + 1)
+        return MaterializedPart(path, file.size, total_payload, slice_index + 1)
 
 
 def _blocks_of(part: TaskResult) -> Iterator[Buffer]:
@@ -196,7 +196,7 @@ def _blocks_of(part: TaskResult) -> Iterator[Buffer]:
             yield from reader.blocks(segment)
 
 
-def _first(blocks: Iterable[Buffer], limit: int) -> Iterator[tuple[Buffer, int, int]]:
+def _limit_blocks(blocks: Iterable[Buffer], limit: int) -> Iterator[tuple[Buffer, int, int]]:
     """Yields the blocks with the first ``limit`` elements, each with the cumulative record count and payload."""
     records = 0
     payload = 0

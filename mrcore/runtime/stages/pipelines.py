@@ -21,10 +21,10 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Span
     from mrcore.formats.row_form import Column
     from mrcore.plan.table_statistics import Bounds, TableStatistics
-    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.left_parts import MaterializedPart
     from mrcore.runtime.stages.table_steps import Table
 
-VALUE_BYTES = 8  # the assumed size of one value, as in ``LeftPart.raw_bytes``
+VALUE_BYTES = 8  # the assumed size of one value, as in ``MaterializedPart.raw_bytes``
 
 
 class Pipeline(NamedTuple):
@@ -115,7 +115,7 @@ class Pipeline(NamedTuple):
         return [replace(self.scan, spans=spans) for spans in splits or ((),)]
 
 
-def stored_rows(parts: Sequence[LeftPart], columns: tuple[Column, ...], origin: int | None = None) -> Pipeline:
+def stored_rows(parts: Sequence[MaterializedPart], columns: tuple[Column, ...], origin: int | None = None) -> Pipeline:
     """Returns a pipeline that reads the given columns from materialized column files."""
     splits = tuple([(span,) for span in spans_of(parts)])
     rows = sum(part.rows for part in parts)

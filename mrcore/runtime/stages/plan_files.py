@@ -51,7 +51,7 @@ class PlanFiles:
         # Keyed by plan digest, because the iterations of a loop have equal plans. The plan is stored too, since its
         # digest is valid only while it is alive.
         self._written: dict[bytes, tuple[TaskPlan, Code]] = {}
-        self._named: dict[str, Any] = {}  # the classes and functions of __main__ that items use
+        self._main_definitions: dict[str, Any] = {}  # the classes and functions of __main__ that items use
         for index, stage in enumerate(steps.graph.stages):
             for number, source in enumerate(stage.sources):
                 if isinstance(source.read, Objects):
@@ -69,7 +69,9 @@ class PlanFiles:
         for index, stage in enumerate(graph.stages):
             plans += stage.kind.task_plans(graph, index)
         # All stages are pickled together, so that they share the globals of the user's script.
-        self._pickler = ProgramPickler([EncodedPlan(plan).user_objects for plan in plans], self._named.values())
+        self._pickler = ProgramPickler(
+            [EncodedPlan(plan).user_objects for plan in plans], self._main_definitions.values()
+        )
         if self._steps.options.cluster is not None:
             from mrcore.engine.python.libraries import imported_libraries
 
@@ -121,7 +123,7 @@ class PlanFiles:
             return dumps
         from mrcore.engine.udf.pickling import dump_item
 
-        return lambda value: dump_item(value, self._named)
+        return lambda value: dump_item(value, self._main_definitions)
 
 
 def has_user_objects(graph: StageGraph) -> bool:

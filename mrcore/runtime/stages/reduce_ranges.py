@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import KeySample, Target, TaskResult, TaskSpec
     from mrcore.executors.base import Step
-    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.left_parts import MaterializedPart
     from mrcore.runtime.stages.runner import StageTasks
     from mrcore.runtime.stages.stage_steps import StageSteps
 
@@ -97,7 +97,7 @@ def run_reduce_step(
     target: Target,
     take: Take | None = None,
     *,
-    runs: Sequence[LeftPart] = (),
+    runs: Sequence[MaterializedPart] = (),
     may_guess: bool = False,
 ) -> Reduced:
     """Runs a step that ends with one reduce task per partition, dividing the partitions if slots are spare.
@@ -120,7 +120,7 @@ def run_reduce_step(
         is_joined = isinstance(target, PartWrite) and (target.is_result or has_visible_parts(steps.graph, index))
         groups = stage_tasks.key_groups()
         if groups is not None and _can_divide(steps, target, is_joined=is_joined):
-            ranges = _Ranges(steps, index, partitions, tasks, runs, target, groups, is_joined=is_joined)
+            ranges = _RangeReduceStep(steps, index, partitions, tasks, runs, target, groups, is_joined=is_joined)
             return ranges.run(step, take, may_guess=may_guess)
     first_half, second_half = steps.run(index, step, take, may_guess=may_guess)
     return Reduced([], first_half, first_half) if step.merge is None else Reduced(first_half, second_half, second_half)
@@ -201,7 +201,7 @@ class _StoredRanges(msgspec.Struct, frozen=True, omit_defaults=True):
     code: str = ""  # the stage digest of a secondary sort: splitters chosen for other code might cut its groups
 
 
-class _Ranges:
+class _RangeReduceStep:
     """Runs one reduce step with its partitions divided into key ranges, for at most ``tasks`` tasks.
 
     With ``is_joined``, the pieces of each partition are concatenated into one part afterwards.
@@ -213,7 +213,7 @@ class _Ranges:
         index: int,
         partitions: int,
         tasks: int,
-        runs: Sequence[LeftPart],
+        runs: Sequence[MaterializedPart],
         target: Target,
         groups: KeyGroups,
         *,

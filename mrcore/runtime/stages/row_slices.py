@@ -20,7 +20,7 @@ from mrcore.executors.base import Step
 from mrcore.formats.row_form import ColumnFiles, Parquet
 from mrcore.plan.physical.partitions import has_visible_parts
 from mrcore.plan.physical.scans import MaterializedRows, Rows
-from mrcore.runtime.stages.left_parts import LeftPart, left_part, span_of
+from mrcore.runtime.stages.left_parts import MaterializedPart, materialized_part, span_of
 from mrcore.storage.intermediate.column_slices import rows_within
 
 TYPE_CHECKING = False
@@ -39,10 +39,10 @@ TASK_ROWS_MIN = 100_000  # the minimum rows per task, because tasks that share a
 # ---- after the tasks
 
 
-def leave_slice(steps: StageSteps, index: int, parts: Sequence[LeftPart], row_slice: RowSlice) -> None:
+def materialize_slice(steps: StageSteps, index: int, parts: Sequence[MaterializedPart], row_slice: RowSlice) -> None:
     """Keeps a slice of a stage's column files as its output. That is at least one file, even if it has no rows."""
     positions = row_slice.positions(sum(part.rows for part in parts))
-    pieces: list[tuple[LeftPart, range]] = []
+    pieces: list[tuple[MaterializedPart, range]] = []
     first_row = 0
     for part in parts:
         if rows := rows_within(positions, first_row, part.rows):
@@ -69,8 +69,8 @@ def leave_slice(steps: StageSteps, index: int, parts: Sequence[LeftPart], row_sl
 
 
 def copy_rows(
-    steps: StageSteps, index: int, columns: tuple[Column, ...], pieces: Sequence[tuple[LeftPart, range]]
-) -> list[LeftPart]:
+    steps: StageSteps, index: int, columns: tuple[Column, ...], pieces: Sequence[tuple[MaterializedPart, range]]
+) -> list[MaterializedPart]:
     """Copies a row range from each column file to a new file. Without pieces, returns one empty file.
 
     Tasks do the copying rather than the driver, so that a resumed run finds the results in the journal after the source
@@ -84,7 +84,7 @@ def copy_rows(
         TaskSpec(task, source, (WriteRows(),), PartWrite(columns=columns), grant.memory, grant.survives)
         for task, source in enumerate(sources)
     ]
-    return [left_part(result) for result in steps.run(index, Step("copy", specs, stays=True))[0]]
+    return [materialized_part(result) for result in steps.run(index, Step("copy", specs, stays=True))[0]]
 
 
 # ---- before the tasks

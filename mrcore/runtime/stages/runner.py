@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.spec import Target, TaskResult, TaskSpec
-    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.left_parts import MaterializedPart
     from mrcore.runtime.stages.plan_files import PlanFiles
     from mrcore.runtime.stages.reduce_ranges import Reduced
     from mrcore.runtime.stages.stage_steps import StageSteps
@@ -75,7 +75,7 @@ class StageRunner:
             provide_sides(self.steps, index)
         tasks = self.tasks(index)
         earlier_steps = len(self.steps.counters.python_rows)
-        parts = tasks.run_instead()
+        parts = tasks.try_run_alternative()
         if parts is None:
             parts = self.run_as_planned(index)
         self.steps.clock.lap(tasks.last_phase)
@@ -145,7 +145,7 @@ class StageTasks:
         return not all(isinstance(source.read, Shuffled) for source in self.stage.sources)
 
     @property
-    def earlier_runs(self) -> Sequence[LeftPart]:
+    def earlier_runs(self) -> Sequence[MaterializedPart]:
         """The run files of a source that an earlier stage has already shuffled; empty if there is none."""
         for source in self.stage.sources:
             if isinstance(source.read, Shuffled):
@@ -167,7 +167,7 @@ class StageTasks:
         """The joiner that builds the stage's output from its parts."""
         return PartJoiner(self.steps, self.index, self.target)
 
-    def tasks_most(self) -> int:
+    def max_concurrent_tasks(self) -> int:
         """Returns the maximum number of tasks that can run concurrently, if this is the job's only stage."""
         sizing = self.steps.sizing
         return max([1, *[len(splits.tasks) for splits in sizing.splits.values()], *sizing.partitions.values()])
@@ -176,7 +176,7 @@ class StageTasks:
         """Returns the specs of the map tasks of a shuffle."""
         raise NotImplementedError
 
-    def reduce_specs(self, runs: Sequence[LeftPart]) -> list[TaskSpec]:
+    def reduce_specs(self, runs: Sequence[MaterializedPart]) -> list[TaskSpec]:
         """Returns a reduce spec for each partition. The tasks read ``runs`` and the map outputs of their step."""
         raise NotImplementedError
 
@@ -194,7 +194,7 @@ class StageTasks:
 
     # ---- execution
 
-    def run_instead(self) -> int | None:
+    def try_run_alternative(self) -> int | None:
         """Runs the whole stage with an alternative strategy and returns its part count; None if none applies."""
         return None
 

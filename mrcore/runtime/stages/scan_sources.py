@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from mrcore.plan.physical.scans import StoredPart
     from mrcore.plan.physical.stages import Source
-    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.left_parts import MaterializedPart
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 
@@ -122,7 +122,7 @@ def _element_sources(
     steps: StageSteps,
     index: int,
     source: Source,
-    parts: Sequence[tuple[bytes, LeftPart | StoredPart]],
+    parts: Sequence[tuple[bytes, MaterializedPart | StoredPart]],
     *,
     is_text: bool,
 ) -> list[TextSource] | list[ElementSource]:
@@ -131,8 +131,8 @@ def _element_sources(
         return [
             ElementSource((Elements(name, partition),)) for name, part in parts for partition in range(part.partitions)
         ]
-    from mrcore.runtime.stages.left_splits import split_left
+    from mrcore.runtime.stages.left_splits import split_materialized_lines
 
     files = [Span(name, 0, part.size, part.size, NO_DOCUMENT, raw=True) for name, part in parts]
-    spans = split_left(files, steps.graph, index, source, steps.sizing.slots)
+    spans = split_materialized_lines(files, steps.graph, index, source, steps.sizing.slots)
     return [TextSource((span,) if span.size else ()) for span in spans]

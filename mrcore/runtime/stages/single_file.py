@@ -87,14 +87,14 @@ class PlainFile:
         self._stage = stage
         self._sink = sink
         self._size = 0
-        self._held: deque[TaskResult] = deque()
-        self._held_bytes = 0
+        self._queued_parts: deque[TaskResult] = deque()
+        self._queued_bytes = 0
         self._can_hold = holds and steps.can_copy_into(sink)
 
     def take(self, part: TaskResult) -> None:
         """Queues a part, and appends the oldest parts if the queue exceeds the memory budget or half the free disk."""
-        self._held.append(part)
-        self._held_bytes += part.bytes_out
+        self._queued_parts.append(part)
+        self._queued_bytes += part.bytes_out
         self._size += part.bytes_out
         max_bytes = 0
         if self._can_hold:
@@ -111,8 +111,8 @@ class PlainFile:
     def finish(self) -> int:
         """Copies the queued parts into the file, in parallel if possible, and returns the size of the file."""
         steps = self._steps
-        task_bytes = max(COPIED_BYTES, -(-self._held_bytes // steps.sizing.slots))
-        ranges = list(ranges_of(spans_of_pieces(self._held), task_bytes))
+        task_bytes = max(COPIED_BYTES, -(-self._queued_bytes // steps.sizing.slots))
+        ranges = list(ranges_of(spans_of_pieces(self._queued_parts), task_bytes))
         sizes = [sum(span.stop - span.start for span in spans) for spans in ranges]
         file_ranges = self._sink.reserve(sizes) if len(ranges) > 1 and steps.executor.workers else None
         if file_ranges is None:
@@ -124,15 +124,15 @@ class PlainFile:
         ]
         steps.executor.grow(min(steps.sizing.workers, len(specs)))
         steps.run(self._stage, Step("copy", specs), is_resumed=False)
-        steps.executor.remove([part.output for part in self._held])
+        steps.executor.remove([part.output for part in self._queued_parts])
         return self._size
 
     def _append_beyond(self, max_bytes: int) -> None:
         """Appends the oldest queued parts to the sink until at most ``max_bytes`` remain queued."""
-        while self._held and (self._held_bytes > max_bytes or not max_bytes):
-            part = self._held.popleft()
+        while self._queued_parts and (self._queued_bytes > max_bytes or not max_bytes):
+            part = self._queued_parts.popleft()
             self._sink.take(part)
-            self._held_bytes -= part.bytes_out
+            self._queued_bytes -= part.bytes_out
             remove_file(part.output, self._steps.execution.disk)
 
 
@@ -209,7 +209,7 @@ class _TableFile:
         self._table = table
         self._batches = FixedBatches()
         self._writer: TableWriter | None = None
-        self._gate = _Gate()
+        self._gate = _DetachableOutput()
 
     def take(self, part: TaskResult) -> None:
         with self._writing() as writer, open_input(part.output) as fd:
@@ -239,7 +239,7 @@ class _TableFile:
             self._gate.output = None
 
 
-class _Gate:
+class _DetachableOutput:
     """Forwards a table writer's bytes to an output.
 
     The output is attached only during writes, because a reference cycle through pyarrow is never collected.

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.inputs import Input
     from mrcore.plan.physical.sizing import Sizing
 
-SPLITS_A_WORKER = 2  # the advised number of splits per worker, so that workers finish at about the same time
+ADVISED_SPLITS_PER_WORKER = 2  # the advised number of splits per worker, so that workers finish at about the same time
 SAMPLE_BYTES = config.MIB  # the sample of a compressed file; larger than one bzip2 block
 # Decompression of the sample stops after this much text.
 SAMPLE_TEXT_BYTES_MAX = 64 * config.MIB
@@ -38,7 +38,7 @@ def split_advice(specs: Sequence[TaskSpec], slots: int) -> str:
     problem = f"a slow function runs in only {tasks}, although there are {slots} workers"
     if any(span.is_stream or span.packing == STREAM for span in spans):
         return f"{problem}: save the input as a file, and pass a small --split, or split= in Python"
-    size = max(1, sum([span.stop - span.start for span in spans]) // (SPLITS_A_WORKER * slots))
+    size = max(1, sum([span.stop - span.start for span in spans]) // (ADVISED_SPLITS_PER_WORKER * slots))
     size_text = config.show_size(size)
     advice = f"{problem}: pass --split {size_text}, or in Python split={size_text!r} to run() or a write method"
     if any(isinstance(getattr(spec.source, "form", None), Columnar) for spec in specs):

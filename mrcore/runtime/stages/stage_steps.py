@@ -15,7 +15,7 @@ from mrcore.executors.base import with_last_specs
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.runtime.counters import Counters
 from mrcore.runtime.stages.delivery import Delivery
-from mrcore.runtime.stages.left_parts import LeftParts, remove_file
+from mrcore.runtime.stages.left_parts import StageOutputs, remove_file
 from mrcore.runtime.step_numbers import StepNumbers
 
 TYPE_CHECKING = False
@@ -44,7 +44,7 @@ SMALL_STEP_BYTES = 1 << 20  # the maximum total size of the files that a small s
 SMALL_STEP_SHARE_MIN = 512 << 20  # with less memory per task, the budget cannot fit an extra task in the driver
 
 
-class Grant(NamedTuple):
+class TaskAllowance(NamedTuple):
     """The limits and the durability setting for every task of a job.
 
     Attributes:
@@ -93,13 +93,13 @@ class StageSteps:
         self.execution = execution
         self.clock = clock
         self.counters = Counters()
-        self.left = LeftParts(graph, is_resumable=execution.is_resumable)
+        self.left = StageOutputs(graph, is_resumable=execution.is_resumable)
         self.report_sink = sinks[-1] if len(sinks) > len(graph.ends) else None
         sinks = sinks[: len(graph.ends)]
         self.deliveries = {end: Delivery(self, end, sink) for end, sink in zip(graph.ends, sinks, strict=True)}
         survives = execution.is_resumable and sizing.workers > 0
         skips = options.retries.skip_bad
-        self.grant = Grant(sizing.share, survives, skips)
+        self.grant = TaskAllowance(sizing.share, survives, skips)
         self.read = set(range(len(graph.stages)))
         self.tokens: dict[int, int] = {}
         self.has_keyed_operators = False
@@ -168,7 +168,7 @@ class StageSteps:
         number = self.numbers.take(stage, is_resumed=is_resumed)
         self.joins_here = step.is_interim and self._can_join_here(stage, pieces_of)
         is_for_workers = step.is_interim and not self.joins_here
-        stays = step.stays or is_for_workers or delivery is None or delivery.leave(self.executor.fetch)
+        stays = step.stays or is_for_workers or delivery is None or delivery.allow_remote_parts(self.executor.fetch)
         self.execution.control.steps[number] = self.graph, stage
         is_read = not self._is_consumed(stage) if step.is_interim else stage in self.read
         step = step._replace(reads=tuple(reads), is_read=is_read, stays=stays, number=number)
@@ -245,7 +245,12 @@ class StageSteps:
         delivery = self.deliveries.get(stage)
         if not isinstance(target, PartWrite) or not getattr(self.executor, "allows_driver_tasks", False):
             return False
-        if delivery is None or delivery.upload or self.graph.readers[stage] or delivery.leave(self.executor.fetch):
+        if (
+            delivery is None
+            or delivery.upload
+            or self.graph.readers[stage]
+            or delivery.allow_remote_parts(self.executor.fetch)
+        ):
             return False
         is_compressed = target.text is not None and bool(target.text.compression)
         input_bytes = sum(splits.text_bytes for splits in self.sizing.splits.values())

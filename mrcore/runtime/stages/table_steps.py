@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.operators.row_spec import Lookup
-from mrcore.engine.rows.broadcast_tables import TABLES_SHARE, too_large
+from mrcore.engine.rows.broadcast_tables import TABLES_SHARE, build_side_too_large
 from mrcore.engine.spec import BuildTable, PartWrite, RowSource, TaskSpec
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import TableFile
-from mrcore.runtime.stages.left_parts import left_part, span_of
+from mrcore.runtime.stages.left_parts import materialized_part, span_of
 from mrcore.runtime.stages.pipelines import stored_rows
 from mrcore.storage.filesystem.small_files import read_own_file, replace_file
 
@@ -80,7 +80,9 @@ def build_table(
     steps.left.hold(index, [result.output])
     # A cluster host may have only one worker.
     sharers = max(1, steps.sizing.workers) if steps.options.cluster is None else 1
-    return Table(RowSource((span_of(left_part(result)),), TableFile(sharers), ()), result.bytes_out, rows.fraction)
+    return Table(
+        RowSource((span_of(materialized_part(result)),), TableFile(sharers), ()), result.bytes_out, rows.fraction
+    )
 
 
 def provide_sides(steps: StageSteps, index: int) -> None:
@@ -99,6 +101,6 @@ def provide_sides(steps: StageSteps, index: int) -> None:
             mapped_bytes = sum(table.size for table in tables if isinstance(table.source.form, TableFile))
             remaining_bytes = max(0, steps.grant.memory // TABLES_SHARE - mapped_bytes)
             if (table := build_table(steps, index, rows, joins[side_index], remaining_bytes, is_planned=True)) is None:
-                raise too_large(remaining_bytes)
+                raise build_side_too_large(remaining_bytes)
             tables.append(table)
         steps.left.tables[index, number] = tables

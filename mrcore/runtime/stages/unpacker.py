@@ -19,7 +19,7 @@ from mrcore.errors import BadRecordError, BudgetError, InputError
 from mrcore.formats.codecs.compressed import HEAD_BYTES, packing_of
 from mrcore.formats.codecs.decompression import planned_text, text_reader
 from mrcore.formats.discovery.inputs import STREAM
-from mrcore.storage.filesystem.files import open_apart, write_atomically, writing
+from mrcore.storage.filesystem.files import open_above_stdio, write_atomically, writing
 from mrcore.storage.filesystem.locks import lock_file
 from mrcore.storage.inputs import streams
 from mrcore.storage.inputs.mapped import open_input
@@ -29,10 +29,10 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
     from mrcore.engine.spec import Span, TaskSpec
-    from mrcore.formats.codecs.decompression import Reading
+    from mrcore.formats.codecs.decompression import ReadInto
     from mrcore.storage.intermediate.budget import DiskBudget
 
-PATIENCE_S = 1.0
+STALL_TIMEOUT_S = 1.0
 """If no task finishes for this many seconds and a task is waiting for a piece, one extra piece is written."""
 
 
@@ -57,7 +57,7 @@ class Unpacker:
         self._ahead = ahead
         self._changed = threading.Condition()  # guards the attributes below
         self._done: set[int] = set()  # the finished tasks
-        self._held: dict[int, int] = {}  # task -> size of its piece on disk
+        self._piece_sizes: dict[int, int] = {}  # task -> size of its piece on disk
         self._is_over = False
         self._error: Exception | None = None
         self._has_streams = any(spec.spans[0].packing == STREAM for spec in self._specs)
@@ -68,7 +68,7 @@ class Unpacker:
         if self._specs:
             self._clear()
             with writing(self._folder):
-                self._lock = open_apart(os.path.join(self._folder, LOCK), os.O_RDWR | os.O_CREAT)
+                self._lock = open_above_stdio(os.path.join(self._folder, LOCK), os.O_RDWR | os.O_CREAT)
                 lock_file(self._lock, wait=True)
             self._thread.start()
         return self
@@ -80,7 +80,7 @@ class Unpacker:
                 self._changed.notify_all()
             self._thread.join()
             self._clear()
-            self._disk.give(sum(self._held.values()))
+            self._disk.give(sum(self._piece_sizes.values()))
             # A task whose piece of a pipe is missing does not know the cause, so raise the thread's error instead. A
             # task that found a malformed row did get its piece, so its error is earlier in the input than the thread's.
             lacks_piece = isinstance(error[1], InputError) and not isinstance(error[1], BadRecordError)
@@ -91,7 +91,7 @@ class Unpacker:
         """Removes the piece of a task that is done."""
         with self._changed:
             self._done.add(task)
-            size = self._held.pop(task, None)
+            size = self._piece_sizes.pop(task, None)
             if size is not None:
                 self._empty(next(spec for spec in self._specs if spec.task == task))
                 self._disk.give(size)
@@ -136,23 +136,23 @@ class Unpacker:
         span = specs[0].spans[0]
         assert isinstance(source, TextSource | RowSource)
         with self._open(span, stated_encoding(source)) as read:
-            cutter = PieceCutter(read, borders_of(source, span.path), self._take)
+            cutter = PieceCutter(read, borders_of(source, span.path), self._reserve_disk)
             for spec in specs:
                 self._wait()
-                self._taken = 0
+                self._reserved_bytes = 0
                 path = self._path(spec)
-                fd = open_apart(path + TEXT, os.O_RDWR | os.O_CREAT | os.O_TRUNC)
+                fd = open_above_stdio(path + TEXT, os.O_RDWR | os.O_CREAT | os.O_TRUNC)
                 try:
                     piece = cutter.write(fd, spec.spans[0].piece[1])  # type: ignore[index]  # it is a piece
                 except BaseException:
-                    self._disk.give(self._taken)
+                    self._disk.give(self._reserved_bytes)
                     raise
                 finally:
                     os.close(fd)
                 self._publish(spec, path, piece)
 
     @contextlib.contextmanager
-    def _open(self, span: Span, encoding: str) -> Iterator[Reading]:
+    def _open(self, span: Span, encoding: str) -> Iterator[ReadInto]:
         """Opens a file or pipe, and yields a function that reads its decompressed text."""
         if span.packing != STREAM:
             with open_input(span.path, span.state) as fd:
@@ -162,14 +162,14 @@ class Unpacker:
         with contextlib.closing(stream):
 
             def read(view: memoryview) -> int:
-                while not stream.is_ready(PATIENCE_S / 10):
-                    self._check()
+                while not stream.is_ready(STALL_TIMEOUT_S / 10):
+                    self._raise_if_stopped()
                 return stream.readinto(view)
 
             packing = "" if span.raw else packing_of(span.path, stream.head[:HEAD_BYTES])
             yield text_reader(read, packing, span.path, encoding)
 
-    def _check(self) -> None:
+    def _raise_if_stopped(self) -> None:
         if self._is_over:
             raise _StoppedError
 
@@ -178,41 +178,41 @@ class Unpacker:
         with self._changed:
             if spec.task in self._done:  # an earlier run of the job completed the task
                 os.unlink(path + TEXT)
-                self._disk.give(self._taken)
+                self._disk.give(self._reserved_bytes)
             else:
-                self._held[spec.task] = self._taken
+                self._piece_sizes[spec.task] = self._reserved_bytes
                 write_atomically(path, piece.encode(), sync=False)
 
     def _wait(self) -> None:
         """Blocks while the maximum number of pieces exists, unless the step stalls on a task that needs another."""
         with self._changed:
-            while len(self._held) >= self._ahead and not self._is_over:
-                if not self._changed.wait(PATIENCE_S) and self._is_asked():
+            while len(self._piece_sizes) >= self._ahead and not self._is_over:
+                if not self._changed.wait(STALL_TIMEOUT_S) and self._has_waiting_task():
                     break
 
-    def _is_asked(self) -> bool:
+    def _has_waiting_task(self) -> bool:
         """Whether a task waits for a piece that is not written yet."""
         requests = [name for name in os.listdir(self._folder) if name.startswith(PREFIX) and name.endswith(ASKED)]
         return not all(os.path.lexists(os.path.join(self._folder, name.removesuffix(ASKED))) for name in requests)
 
-    def _take(self, size: int) -> None:
+    def _reserve_disk(self, size: int) -> None:
         """Reserves ``size`` bytes of the disk budget, waiting for tasks to release their pieces if necessary."""
         with self._changed:  # unless a task is waiting, leave a quarter of the budget for task outputs
             limit = self._disk.limit
-            while limit and self._held and not self._is_over and 4 * (self._disk.held + size) > 3 * limit:
-                if not self._changed.wait(PATIENCE_S / 10) and self._is_asked():
+            while limit and self._piece_sizes and not self._is_over and 4 * (self._disk.held + size) > 3 * limit:
+                if not self._changed.wait(STALL_TIMEOUT_S / 10) and self._has_waiting_task():
                     break
         waited = 0.0
         while True:
-            self._check()
+            self._raise_if_stopped()
             try:
-                self._taken += self._disk.take(size, self._folder) if size else 0
+                self._reserved_bytes += self._disk.take(size, self._folder) if size else 0
                 return
             except BudgetError:
                 with self._changed:
-                    if not self._held or (waited > 3 * PATIENCE_S and self._is_asked()):
+                    if not self._piece_sizes or (waited > 3 * STALL_TIMEOUT_S and self._has_waiting_task()):
                         raise  # avoid a deadlock: the tasks that could free space may be waiting for this piece
-                    waited = 0.0 if self._changed.wait(PATIENCE_S) else waited + PATIENCE_S
+                    waited = 0.0 if self._changed.wait(STALL_TIMEOUT_S) else waited + STALL_TIMEOUT_S
 
 
 def _is_piece(spec: TaskSpec) -> bool:

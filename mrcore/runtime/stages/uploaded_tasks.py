@@ -43,7 +43,7 @@ class JournaledStep:
         self._journal = journal
         self._last_half = int(step.merge is not None)
         self._plan = self._digest() if upload else ""
-        self._kept = {
+        self._journaled_tasks = {
             (entry.half, entry.result.task): entry for entry in journal.earlier.tasks if entry.plan == self._plan
         }
 
@@ -70,11 +70,15 @@ class JournaledStep:
         steps.execution.save_to_stores()
         counts = len(step.tasks), step.merge.tasks if step.merge else 0
         # If the journal has every task, the executor need not run the step.
-        if self._kept and len(self._kept) == sum(counts) and not steps.executor.is_done(self._number):
-            yield from ((half, self._recorded(half, task)) for half, task in sorted(self._kept))
+        if (
+            self._journaled_tasks
+            and len(self._journaled_tasks) == sum(counts)
+            and not steps.executor.is_done(self._number)
+        ):
+            yield from ((half, self._recorded(half, task)) for half, task in sorted(self._journaled_tasks))
             return
         halves: tuple[list[TaskResult], list[TaskResult]] = ([], [])
-        marked = with_last_specs(step, self._marked) if self._kept else step
+        marked = with_last_specs(step, self._marked) if self._journaled_tasks else step
         for half, reported in steps.executor.run(marked, steps.execution.control):
             result = reported
             if half and not halves[half]:  # the key ranges were chosen between the halves
@@ -96,7 +100,7 @@ class JournaledStep:
 
     def _marked(self, spec: TaskSpec) -> TaskSpec:
         """Returns the spec marked ``is_uploaded`` if the journal has a receipt for the same task and key range."""
-        entry = self._kept.get((self._last_half, spec.task))
+        entry = self._journaled_tasks.get((self._last_half, spec.task))
         is_uploaded = spec.upload and entry is not None and entry.receipt and entry.result.keys == spec.keys
         return replace(spec, is_uploaded=True) if is_uploaded else spec
 
@@ -105,7 +109,7 @@ class JournaledStep:
         parts = halves[self._last_half]
         limit = self._steps.options.retries.skip_bad
         # The executor did not count the reused tasks.
-        if self._kept and (skipped := sum(part.skipped for part in parts)) > limit:
+        if self._journaled_tasks and (skipped := sum(part.skipped for part in parts)) > limit:
             raise BadRecordError(f"{skipped:,} skipped records exceed the limit of {limit:,}: raise --skip-bad")
         if self._upload and parts and all(part.uploaded is not None or part.keys == NO_KEYS for part in parts):
             # No part needs the other tasks any more, so a later run only needs their counters.
@@ -120,13 +124,13 @@ class JournaledStep:
         entry = DoneTask(
             self._number, self._plan, half, replace(result, output=os.path.basename(result.output)), receipt
         )
-        if self._kept.get((half, result.task)) != entry:
+        if self._journaled_tasks.get((half, result.task)) != entry:
             self._journal.append(Batch(tasks=[entry]))
 
     def _recorded(self, half: int, task: int) -> TaskResult:
         """Returns a task's result from an earlier run's journal, after restoring its receipt to the work directory."""
         path = self._steps.fresh_file(f"data-receipt-{self._number}-{half}-{task}")
-        entry = self._kept.get((half, task))
+        entry = self._journaled_tasks.get((half, task))
         if entry is not None and entry.receipt:
             with PartWriter(path, sync=False) as file:
                 file.write(entry.receipt)

@@ -36,7 +36,7 @@ def parse_traceparent(text: str) -> Parent | None:
     return trace, span, bool(int(flags, 16) & 1)
 
 
-def names_collector() -> bool:
+def is_collector_configured() -> bool:
     """Whether the environment variables enable the export of spans to an OTLP collector."""
     get = os.environ.get
     if not any(get(name, "").strip() for name in ENDPOINTS) or get("OTEL_SDK_DISABLED", "").strip().lower() == "true":
@@ -57,7 +57,7 @@ def is_sampled(trace: str, parent: Parent | None) -> bool:
         return True
 
 
-def named_resource() -> dict[str, str]:
+def resource_attributes_from_env() -> dict[str, str]:
     """Returns the resource attributes set by ``OTEL_RESOURCE_ATTRIBUTES`` and ``OTEL_SERVICE_NAME``."""
     attributes = dict(parse_pairs(os.environ.get("OTEL_RESOURCE_ATTRIBUTES", "")))
     service = os.environ.get("OTEL_SERVICE_NAME", "").strip()

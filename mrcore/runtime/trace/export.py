@@ -6,8 +6,8 @@ and one line on standard error reports this at the end. ``mrcore trace --format 
 later.
 
 The job's root span is complete only when the job ends, so the process waits briefly at exit to send it. It waits as
-long as the collector answers each request within ``PATIENCE_S`` or sends ``Retry-After``, but in total no longer than
-the request timeout.
+long as the collector answers each request within ``EXIT_RESPONSE_TIMEOUT_S`` or sends ``Retry-After``, but in total no
+longer than the request timeout.
 """
 
 from __future__ import annotations
@@ -49,9 +49,9 @@ DELAY_S = 5.0  # a partial batch is sent after this delay
 PAUSES_S = (1.0, 2.0, 4.0)  # the pauses between retries of a request
 RETRY_AFTER_S_MAX = 60.0
 # The waits at exit: for each response, and for all requests together if the job was interrupted.
-PATIENCE_S = 2.0
-HURRY_S = 0.5
-_PASSING = (429, 502, 503, 504)  # the statuses that OTLP defines as retryable
+EXIT_RESPONSE_TIMEOUT_S = 2.0
+INTERRUPTED_EXIT_TIMEOUT_S = 0.5
+_RETRYABLE_STATUSES = (429, 502, 503, 504)  # the statuses that OTLP defines as retryable
 
 
 class TraceExport(threading.Thread):
@@ -66,17 +66,17 @@ class TraceExport(threading.Thread):
         self._pid = os.getpid()
         self.tree = SpanTree(job, origin, self._put)
         self._tasks: collections.deque[Task] = collections.deque()
-        self._last: list[Span] = []  # the spans of the stages and of the job itself
+        self._final_spans: list[Span] = []  # the spans of the stages and of the job itself
         self._is_due = threading.Event()
         self._is_over = threading.Event()
         self._is_done = threading.Event()
         self._limit_s = collector.timeout_s
-        self._heard = 0.0
+        self._last_response_s = 0.0
         # When the job ended, and the earliest time for the next request according to Retry-After.
         self._ended = 0.0
         self._not_before = 0.0
-        self._complaint = ""
-        self._has_complained = threading.Lock()
+        self._loss_reason = ""
+        self._loss_reported = threading.Lock()
         self._failure = ""
         self._rejected = 0
         self._was_warned = False
@@ -84,7 +84,7 @@ class TraceExport(threading.Thread):
     def _put(self, task: Task) -> None:
         """Queues a task's spans for export, or drops them if the queue is full."""
         if len(self._tasks) >= QUEUE_TASKS:
-            self._complaint = self._complaint or "it accepts spans too slowly"
+            self._loss_reason = self._loss_reason or "it accepts spans too slowly"
             return
         self._tasks.append(task)
         if len(self._tasks) == BATCH_TASKS:
@@ -92,10 +92,10 @@ class TraceExport(threading.Thread):
 
     def end(self, *, is_hurried: bool) -> None:
         """Queues the final spans without waiting for their export. Call it after the job's last event."""
-        self._last = self.tree.finish(0, "", "")
-        self._limit_s = min(self._limit_s, HURRY_S) if is_hurried else self._limit_s
-        self._heard = time.monotonic()
-        self._ended = self._heard
+        self._final_spans = self.tree.finish(0, "", "")
+        self._limit_s = min(self._limit_s, INTERRUPTED_EXIT_TIMEOUT_S) if is_hurried else self._limit_s
+        self._last_response_s = time.monotonic()
+        self._ended = self._last_response_s
         self._is_over.set()
         self._is_due.set()
 
@@ -106,11 +106,13 @@ class TraceExport(threading.Thread):
         deadline = time.monotonic() + self._limit_s
 
         def left_s() -> float:
-            return min(deadline, max(self._heard, self._not_before) + PATIENCE_S) - time.monotonic()
+            return (
+                min(deadline, max(self._last_response_s, self._not_before) + EXIT_RESPONSE_TIMEOUT_S) - time.monotonic()
+            )
 
         while not self._is_done.wait(max(0.0, left_s())):
             if left_s() <= 0:
-                self._complain(self._complaint or "it did not answer in time")
+                self._report_lost_spans(self._loss_reason or "it did not answer in time")
                 return
 
     # ---- the thread ---------------------------------------------------------------------------------
@@ -119,8 +121,8 @@ class TraceExport(threading.Thread):
         """Sends batches until the job has ended and every span is sent or dropped."""
         try:
             self._send_all(_requests_for(self._collector, self.tree.origin))
-            if self._complaint:
-                self._complain(self._complaint)
+            if self._loss_reason:
+                self._report_lost_spans(self._loss_reason)
         finally:
             self._is_done.set()
             atexit.unregister(self.wait)
@@ -133,7 +135,7 @@ class TraceExport(threading.Thread):
             if not self._is_over.is_set() and (spans := self._batch([])):
                 self._send(requests, spans)
         # The job's own span goes first: without it, viewers show no tree.
-        while (spans := self._batch(self._last)) and self._send(requests, spans):
+        while (spans := self._batch(self._final_spans)) and self._send(requests, spans):
             pass
         self._tasks.clear()
 
@@ -152,30 +154,30 @@ class TraceExport(threading.Thread):
         """
         body = requests.encode(spans)
         for pause_s in (*PAUSES_S, 0.0):
-            if not self._wait_as_asked():
+            if not self._wait_for_retry_after():
                 break
             was_over = self._is_over.is_set()
             try:
                 answer = self._collector.post(requests.content_type, body)
                 self._failure = f"it returned status {answer.status}"
             except OSError as error:
-                answer = Answer(_PASSING[0])
+                answer = Answer(_RETRYABLE_STATUSES[0])
                 self._failure = "it did not answer in time" if type(error) is TimeoutError else reason(error)
             if answer.status < 300:
-                self._heard = time.monotonic()
+                self._last_response_s = time.monotonic()
                 self._note_partial_success(answer)
                 return True
-            if answer.status not in _PASSING or (was_over and answer.retry_after_s is None):
+            if answer.status not in _RETRYABLE_STATUSES or (was_over and answer.retry_after_s is None):
                 break
             if answer.retry_after_s is None:
                 self._is_over.wait(pause_s)
             else:
                 self._not_before = time.monotonic() + min(answer.retry_after_s, RETRY_AFTER_S_MAX)
                 self._failure += f", with Retry-After of {answer.retry_after_s:.0f} s"
-        self._complaint = self._failure
+        self._loss_reason = self._failure
         return False
 
-    def _wait_as_asked(self) -> bool:
+    def _wait_for_retry_after(self) -> bool:
         """Waits until the ``Retry-After`` time; returns False instead if that is past the deadline for exiting."""
         if self._is_over.wait(max(0.0, self._not_before - time.monotonic())):
             if self._not_before > self._ended + self._limit_s:
@@ -187,16 +189,16 @@ class TraceExport(threading.Thread):
         """Records rejected spans, which OTLP forbids resending, or prints the collector's first warning."""
         if answer.rejected:
             self._rejected += answer.rejected
-            self._complaint = f"it rejected {self._rejected:,} of them: {answer.message or 'no reason given'}"
+            self._loss_reason = f"it rejected {self._rejected:,} of them: {answer.message or 'no reason given'}"
         elif answer.message and not self._was_warned:
             self._was_warned = True
-            _tell(f"collector {self._collector.place} accepted the spans with a warning: {answer.message}")
+            _print_warning(f"collector {self._collector.place} accepted the spans with a warning: {answer.message}")
 
-    def _complain(self, cause: str) -> None:
+    def _report_lost_spans(self, cause: str) -> None:
         """Warns that spans were lost, at most once per job."""
-        if self._has_complained.acquire(blocking=False):
+        if self._loss_reported.acquire(blocking=False):
             remedy = "check the collector, and the variables OTEL_EXPORTER_OTLP_*"
-            _tell(f"spans were lost: collector {self._collector.place}: {cause}: {remedy}")
+            _print_warning(f"spans were lost: collector {self._collector.place}: {cause}: {remedy}")
 
 
 def start_export(job: str, fields: Mapping[str, object]) -> TraceExport | None:
@@ -210,9 +212,9 @@ def start_export(job: str, fields: Mapping[str, object]) -> TraceExport | None:
         atexit.register(export.wait)
         export.start()
     except UsageError as error:
-        _tell(f"no spans are sent: {error}")
+        _print_warning(f"no spans are sent: {error}")
     except RuntimeError:
-        _tell("no spans are sent: cannot start a thread: raise the process limit (ulimit -u)")
+        _print_warning("no spans are sent: cannot start a thread: raise the process limit (ulimit -u)")
     else:
         return export
     return None
@@ -235,7 +237,7 @@ def _requests_for(collector: Collector, origin: Origin) -> Requests:
     return JsonRequests(origin)
 
 
-def _tell(text: str) -> None:
+def _print_warning(text: str) -> None:
     with contextlib.suppress(OSError, ValueError):  # a closed standard error must not fail the job
         if sys.stderr is not None:
             print(f"mrcore: {shown(text)}", file=sys.stderr, flush=True)

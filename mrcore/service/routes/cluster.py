@@ -17,14 +17,14 @@ async def show_cluster(call: Call) -> Cluster:
     machine = await machine_of(service)
     if not service.settings.cluster:
         return Cluster(at=time_text(), machine=machine)
-    return cluster_of(await service.cluster.look(), machine, service.settings.cluster[0].partition("=")[2])
+    return cluster_of(await service.cluster.snapshot(), machine, service.settings.cluster[0].partition("=")[2])
 
 
 async def list_workers(call: Call) -> WorkerList:
     """Lists the workers of the cluster."""
     if not call.service.settings.cluster:
         return WorkerList(time_text(), [])
-    snapshot = await call.service.cluster.look()
+    snapshot = await call.service.cluster.snapshot()
     return WorkerList(time_text(snapshot.at), workers_of(snapshot))
 
 

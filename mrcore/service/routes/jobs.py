@@ -73,14 +73,16 @@ async def submit_job(call: Call, body: Submission) -> Job:
 
     The response is sent once the job is on disk. From then on it runs exactly once, even if the service is killed.
     """
-    return _located(call, await call.service.jobs.submit(_traced(call), body, key_of(call)))
+    return _with_location_header(
+        call, await call.service.jobs.submit(_caller_with_traceparent(call), body, key_of(call))
+    )
 
 
 async def list_jobs(call: Call, query: JobFilter) -> JobPage:
     """Lists jobs, the newest first."""
     job_filter = msgspec.structs.replace(query, owner=call.who.name) if query.owner == "me" else query
     page = await call.service.database.read(lambda db: find_jobs(db, job_filter))
-    page.jobs = [call.service.watch.now(job) for job in page.jobs]
+    page.jobs = [call.service.watch.with_live_state(job) for job in page.jobs]
     return page
 
 
@@ -102,7 +104,9 @@ async def resume_job(call: Call) -> Job:
 
     The response is a new job. It runs only the tasks that the earlier one did not complete.
     """
-    return _located(call, await call.service.jobs.resume(_traced(call), call.path["id"], key_of(call)))
+    return _with_location_header(
+        call, await call.service.jobs.resume(_caller_with_traceparent(call), call.path["id"], key_of(call))
+    )
 
 
 async def delete_job(call: Call) -> None:
@@ -152,11 +156,11 @@ def key_of(call: Call) -> str | None:
     return key
 
 
-def _traced(call: Call) -> Caller:
+def _caller_with_traceparent(call: Call) -> Caller:
     return call.who._replace(traceparent=call.request.headers.get(TRACEPARENT, "")[:KEY_MAX])
 
 
-def _located(call: Call, job: Job) -> Job:
+def _with_location_header(call: Call, job: Job) -> Job:
     call.headers["Location"] = call.link(f"{API}/jobs/{job.id}")
     return job
 

@@ -49,11 +49,11 @@ async def listen(call: Call, query: Listening) -> Response:
             {"Retry-After": "10"},
         )
     jobs = [job_id for job_id in query.jobs.split(",") if job_id]
-    events = _counted(call, jobs, polls=query.poll or call.request.method == "HEAD")
+    events = _event_stream(call, jobs, polls=query.poll or call.request.method == "HEAD")
     return StreamingResponse(events, media_type=EVENTS, headers={"X-Accel-Buffering": "no"})
 
 
-async def _counted(call: Call, jobs: list[str], *, polls: bool) -> AsyncIterator[bytes]:
+async def _event_stream(call: Call, jobs: list[str], *, polls: bool) -> AsyncIterator[bytes]:
     """Yields events and keep-alives until the service stops or the caller's credentials become invalid."""
     service = call.service
     changes = call.service.changes
@@ -64,7 +64,7 @@ async def _counted(call: Call, jobs: list[str], *, polls: bool) -> AsyncIterator
         yield b"retry: 1000\n\n"
         while not changes.is_closed and service.gate.caller_of(call.request) is not None:
             frames = None if number is None else changes.since(number, jobs)
-            frames = _anew(call, jobs) if frames is None else frames
+            frames = _reset_events(call, jobs) if frames is None else frames
             number = changes.number
             if frames or time.monotonic() >= last_sent_s + KEEP_ALIVE_S:
                 yield frames or b": keep-alive\n\n"
@@ -79,7 +79,7 @@ async def _counted(call: Call, jobs: list[str], *, polls: bool) -> AsyncIterator
         service.listeners -= 1
 
 
-def _anew(call: Call, jobs: list[str]) -> bytes:
+def _reset_events(call: Call, jobs: list[str]) -> bytes:
     """Returns a ``reset`` event, followed by the current state of each given job."""
     changes = call.service.changes
     frames = [changes.frame("reset", {})]

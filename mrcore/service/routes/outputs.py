@@ -25,7 +25,7 @@ from mrcore.storage.job_history.history_served import RESULT
 
 MANIFEST = "_manifest.json"
 MANIFEST_BYTES_MAX = 64 << 20
-BESIDE_PARTS = (MANIFEST, "_skipped.jsonl", "_receipt.json", "_removed.jsonl", "_report.json", "_report.html")
+METADATA_FILES = (MANIFEST, "_skipped.jsonl", "_receipt.json", "_removed.jsonl", "_report.json", "_report.html")
 ATTEMPT_LOG_BYTES_MAX = 8 << 20
 _Name = Annotated[str, msgspec.Meta(max_length=200)]
 _TRACES = {"chrome": (JSON, "json"), "otlp": (JSON, "otlp.json"), "perfetto": (BYTES, "pftrace")}
@@ -68,7 +68,7 @@ async def read_output(call: Call) -> Response:
     (record, output) = _output(call)
     name = call.path["file"]
     part = next((candidate for candidate in output.parts if candidate.file == name), None)
-    if part is None and not (output.has_manifest and name in BESIDE_PARTS):
+    if part is None and not (output.has_manifest and name in METADATA_FILES):
         raise Refusal(404, "no_part", f"no file {name[:200]} in the output of job {record.id}: list its output")
     fd = _open(call, record, output.path, name if output.has_manifest else "")
     stat = os.fstat(fd)

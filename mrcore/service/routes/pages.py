@@ -18,7 +18,7 @@ from mrcore.service.refusal import Refusal
 
 STATIC = os.path.join(os.path.dirname(os.path.dirname(__file__)), "static")
 LOGIN = "/login"
-OPENED = ("/", "/docs", LOGIN)
+BROWSER_PATHS = ("/", "/docs", LOGIN)
 """Paths that users open in a browser. Without a session, they show the sign-in form."""
 FORM_BYTES_MAX = 4096
 _TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}

@@ -54,7 +54,7 @@ async def list_views(call: Call) -> ViewList:
     view_list = ViewList([], {})
     for name in await catalog.names():
         try:
-            view_list.views.append(facts_of(catalog.found(name)))
+            view_list.views.append(facts_of(catalog.open_scanned(name)))
         except (MrcoreError, Refusal) as error:
             view_list.problems[name] = str(error)
     return view_list
@@ -73,7 +73,7 @@ async def read_view(call: Call, query: ViewQuery) -> ViewRows:
         moment = await catalog.now(call.path["name"])
         if is_for_one_key(moment, question):  # faster than waking a thread
             return answer(moment, question)
-        return await catalog.beside(functools.partial(answer, moment, question))
+        return await catalog.run_in_thread(functools.partial(answer, moment, question))
     except UsageError as error:
         raise bad_request(str(error)) from error
     except MrcoreError as error:

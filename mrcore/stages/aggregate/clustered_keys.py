@@ -20,8 +20,8 @@ from mrcore.kernels.groupby.group_shuffle import KeySketch
 CACHED_GROUPS = 24 << 10  # a table of clustered keys is flushed at this many groups, to stay in the CPU cache
 COMPARED_GROUPS_MIN = 64 << 10  # groups that a table needs before its miss rate is compared with the initial rate
 # Unclustered keys never satisfy both of the next two limits, whatever their cardinality.
-FIRST_NEW_MAX = 0.8  # maximum miss rate (new groups per row), starting with an empty table
-STILL_NEW_MIN = 0.75  # minimum miss rate of the large table, as a fraction of the initial rate
+INITIAL_MISS_RATE_MAX = 0.8  # maximum miss rate (new groups per row), starting with an empty table
+MISS_RATE_RATIO_MIN = 0.75  # minimum miss rate of the large table, as a fraction of the initial rate
 # Minimum fraction of distinct keys among the flushed groups. Below it, a large table would have been faster.
 DISTINCT_MIN = 0.7
 
@@ -38,7 +38,7 @@ class ClusterTrial:
         self.sketch: KeySketch | None = None
         # Set once the sketch has shown that the keys are not clustered after all.
         self._is_refuted = False
-        self._first_new = 0.0  # new groups per row in the trial that began with an empty table
+        self._initial_miss_rate = 0.0  # new groups per row in the trial that began with an empty table
         self._rows = 0  # rows in the current trial
         self._groups_before = 0
 
@@ -53,8 +53,11 @@ class ClusterTrial:
         # A trial has ended. The keys are clustered if a large table misses nearly as often as an empty table did.
         miss_rate = (groups - self._groups_before) / self._rows
         if not self._groups_before:
-            self._first_new = miss_rate
-        is_clustered = self._first_new <= FIRST_NEW_MAX and miss_rate >= STILL_NEW_MIN * self._first_new
+            self._initial_miss_rate = miss_rate
+        is_clustered = (
+            self._initial_miss_rate <= INITIAL_MISS_RATE_MAX
+            and miss_rate >= MISS_RATE_RATIO_MIN * self._initial_miss_rate
+        )
         if self.sketch is None and self._groups_before >= COMPARED_GROUPS_MIN and is_clustered:
             self.sketch = KeySketch()
         self._rows = 0

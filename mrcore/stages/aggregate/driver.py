@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.spec import Target, TaskKind, TaskResult
-    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.left_parts import MaterializedPart
     from mrcore.runtime.stages.pipelines import Pipeline
     from mrcore.runtime.stages.runner import StageRunner
     from mrcore.runtime.stages.table_steps import Table
@@ -69,7 +69,7 @@ class AggregateTasks(StageTasks):
         return super().has_map_tasks or self._joined is not None
 
     @property
-    def earlier_runs(self) -> Sequence[LeftPart]:
+    def earlier_runs(self) -> Sequence[MaterializedPart]:
         return () if self.has_map_tasks else super().earlier_runs
 
     @functools.cached_property
@@ -151,7 +151,7 @@ class AggregateTasks(StageTasks):
 
     # ---- reduce tasks
 
-    def reduce_specs(self, runs: Sequence[LeftPart]) -> list[TaskSpec]:
+    def reduce_specs(self, runs: Sequence[MaterializedPart]) -> list[TaskSpec]:
         source = RunSource(names=tuple([os.path.basename(run.path) for run in runs]))
         partitions = self._partitions
         slots = self.steps.sizing.slots
@@ -170,7 +170,9 @@ class AggregateTasks(StageTasks):
         graph = self.graph
         if not getattr(self.steps.executor, "shares_folder", False) or self.stage.exchange != Exchange():
             return False
-        is_intermediate = self.stage.left_columns is not None and not self.stage.cell and self.index not in graph.ends
+        is_intermediate = (
+            self.stage.materialized_columns is not None and not self.stage.cell and self.index not in graph.ends
+        )
         sources = [(reader, source) for reader in graph.readers[self.index] for source in graph.stages[reader].sources]
         return is_intermediate and all(may_divide(graph, reader, source) for reader, source in sources)
 
@@ -211,8 +213,8 @@ class AggregateTasks(StageTasks):
     @functools.cached_property
     def target(self) -> Target:
         stage = self.stage
-        if stage.left_columns is not None:
-            return PartWrite(columns=stage.left_columns, measures_text=decides_parts(self.graph, self.index))
+        if stage.materialized_columns is not None:
+            return PartWrite(columns=stage.materialized_columns, measures_text=decides_parts(self.graph, self.index))
         if not isinstance(stage.emit, Lines):
             return PartWrite("typed lines")
         # If the next stage only merges this stage's groups, write them directly into its shuffle.
@@ -224,13 +226,13 @@ class AggregateTasks(StageTasks):
 
     # ---- other ways to run
 
-    def run_instead(self) -> int | None:
+    def try_run_alternative(self) -> int | None:
         """Groups the rows without a shuffle, if their files are already partitioned by the key.
 
         Returns the number of output parts, or None if the stage needs its normal shuffle.
         """
         exchange = self.stage.exchange
-        if exchange is None or not exchange.is_optional or self.stage.left_columns is None:
+        if exchange is None or not exchange.is_optional or self.stage.materialized_columns is None:
             return None
         from mrcore.runtime.stages.pipelines import stored_rows
         from mrcore.stages.aggregate.partitioned_groups import run_in_place

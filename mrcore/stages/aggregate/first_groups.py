@@ -5,7 +5,7 @@ from __future__ import annotations
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.operators.row_spec import Select, columns_after
 from mrcore.engine.operators.row_steps import CompiledSteps, RowProgram
-from mrcore.kernels.base.memory import NoRoom
+from mrcore.kernels.base.memory import BatchTooLargeError
 from mrcore.kernels.groupby.top_filter import TopFilter, numbered_rows
 from mrcore.kernels.values.columns import Columns
 
@@ -41,7 +41,7 @@ def first_groups(
     for batch in batches:
         try:
             candidates = top_filter.keep(program.run(batch))
-        except NoRoom:
+        except BatchTooLargeError:
             # The filter is out of memory. Passing on the whole batch is always correct.
             yield batch
             continue

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.stages import Stage, StageGraph
 
 
-def group_where_made(graph: StageGraph) -> StageGraph:
+def push_down_aggregations(graph: StageGraph) -> StageGraph:
     """Returns the graph with partial aggregations pushed into their producers, and top-N limits into aggregations."""
     stages = list(graph.stages)
     for index, stage in enumerate(stages):

@@ -8,7 +8,7 @@ from mrcore.engine.operators.row_spec import Grouping, Select, columns_after
 from mrcore.engine.operators.text import ParseLines
 from mrcore.plan.physical.input_splits import native_work_bytes, split_inputs
 from mrcore.plan.physical.outputs import Number, Runs, show_grouping
-from mrcore.plan.physical.partitions import RANGE_BYTES, exchange_partitions, kept_apart, work_of
+from mrcore.plan.physical.partitions import RANGE_BYTES, exchange_partitions, partitions_in_memory, work_of
 from mrcore.plan.physical.scans import Files, Shuffled
 from mrcore.stages.kind import DiskUse, DryRun, Partitioning, StageIdentity, StageKind
 
@@ -78,7 +78,7 @@ class HashAggregate(StageKind, frozen=True):
 
     def least_memory(self, graph: StageGraph, index: int, splits: Splits, sizing: Sizing) -> int:
         stage = graph.stages[index]
-        least_bytes = max(grouper_least(kept_apart(stage, sizing.partitions[index])), MERGE_LEAST)
+        least_bytes = max(grouper_least(partitions_in_memory(stage, sizing.partitions[index])), MERGE_LEAST)
         if stage.lines is not None and stage.lines.grouped is not None:  # the stage builds sessions for the next stage
             (reader,) = graph.readers[index]
             least_bytes = max(least_bytes, session_merge_least(sizing.partitions[reader]))
@@ -117,14 +117,14 @@ class HashAggregate(StageKind, frozen=True):
         return {"verb": "aggregate", "by": list(self.grouping.by), "agg": aggregates}
 
     def explain(self, graph: StageGraph, index: int, sources_max: int | None = None) -> StageText:
-        from mrcore.plan.physical.explain import fused_text, joined
+        from mrcore.plan.physical.explain import fused_text, join_operator_texts
 
         stage = graph.stages[index]
         assert stage.exchange is not None
         steps = [operator.describe() for operator in (stage.exchange, self, *self.projections)]
         if self.first is not None:
             steps.append(f"candidates for the first {self.first.limit}")
-        reduce = None if isinstance(stage.emit, Runs) else joined(steps)
+        reduce = None if isinstance(stage.emit, Runs) else join_operator_texts(steps)
         text = fused_text(stage, sources_max, combiner=self.describe(), reduce=reduce)
         if stage.exchange.is_optional:
             remark = ("or", "no shuffle after a broadcast join, because its input is partitioned by the key")

@@ -10,11 +10,11 @@ from mrcore.base.findings import now_reading
 from mrcore.engine.least_memory import MERGE_LEAST, top_filter_bytes
 from mrcore.engine.operators.row_spec import columns_after, columns_used
 from mrcore.engine.parts import open_part
-from mrcore.engine.rows.failing_rows import SoundRows
+from mrcore.engine.rows.failing_rows import FailingRowSkipper
 from mrcore.engine.rows.group_layout import is_distributed, layout_of, overlap_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_pipeline import memory_of_ids, pipeline_of, tables_of
-from mrcore.engine.scan.row_reader import Doubt, held_by_reader, reader_of
+from mrcore.engine.scan.row_reader import UnverifiedRowError, held_by_reader, reader_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, sequential
 from mrcore.engine.shuffle.reduce_input import kind_of_runs, open_merge
 from mrcore.engine.spec import (
@@ -96,7 +96,7 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     reader = reader_of(source, spec.memory, env.progress, env.left_out, env.folder)
     pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env, together=windows != (0, 0))
     pipeline.begin_task(spec.task)
-    pipeline.hold_ids(id_bytes, os.path.dirname(env.output))
+    pipeline.set_dedup_budget(id_bytes, os.path.dirname(env.output))
     # With skip_bad, all columns are read, because the search for failing rows reruns all steps.
     if isinstance(source.form, Parquet):
         used_columns = columns_used(operator.grouping.by, operator.grouping.aggregates)
@@ -109,7 +109,7 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         cast("ParquetReader", reader).needs_row_group = cast("GroupDistributor", grouper).may_change_extremes
     abort_reason = ""
     bytes_in = 0
-    sound_rows = SoundRows(source, env.left_out)
+    sound_rows = FailingRowSkipper(source, env.left_out)
     with open_runs(spec, env, grouper.scheme) as run:
         grouper.begin(run, spec.task)
         try:
@@ -117,11 +117,11 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                 now_reading(None if span.document == NO_DOCUMENT else span.path)
                 pipeline.begin(span.path, continues=span.continues)
                 with sequential(span, source, env) as text:
-                    for columns in sound_rows.of(reader, text, span.path):
+                    for columns in sound_rows.valid_batches(reader, text, span.path):
                         for batch in pipeline.run(columns) if source.steps else (columns,):
                             grouper.add(batch)
                 bytes_in += text.stop - text.start
-        except Doubt:
+        except UnverifiedRowError:
             abort_reason = "row"
         except OverflowError as error:
             # The overflow is certainly real unless the task guessed where its first row begins.

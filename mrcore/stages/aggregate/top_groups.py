@@ -28,7 +28,12 @@ def limit_groups(graph: StageGraph) -> StageGraph:
         if not isinstance(reducer, HashAggregate) or not reducer.grouping.by or reducer.grouping.is_of_pieces:
             continue
         is_temporary = not stage.kept and stage.cell is None and index not in graph.ends
-        if not is_temporary or type(stage.emit) is not Lines or stage.left_columns is None or stage.limit is not None:
+        if (
+            not is_temporary
+            or type(stage.emit) is not Lines
+            or stage.materialized_columns is None
+            or stage.limit is not None
+        ):
             continue
         sources = [source for reader in graph.readers[index] for source in stages[reader].sources]
         if len(sources) != 1 or decides_parts(graph, index):

@@ -12,7 +12,7 @@ from mrcore.formats.row_form import Arrow, ColumnFiles, Parquet
 from mrcore.kernels.values.cell_types import is_cell
 from mrcore.plan.physical.partitions import has_visible_parts
 from mrcore.plan.physical.scans import MaterializedRows, Rows
-from mrcore.runtime.stages.left_parts import left_part, span_of
+from mrcore.runtime.stages.left_parts import materialized_part, span_of
 from mrcore.runtime.stages.left_splits import even_ranges
 from mrcore.runtime.stages.scan_sources import row_sources
 
@@ -23,10 +23,10 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Span
     from mrcore.formats.row_form import Column, RowForm
     from mrcore.plan.physical.input_splits import Splits
-    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.left_parts import MaterializedPart
     from mrcore.runtime.stages.stage_steps import StageSteps
 
-VALUE_BYTES = 8  # the size counted for each value, as in LeftPart.raw_bytes
+VALUE_BYTES = 8  # the size counted for each value, as in MaterializedPart.raw_bytes
 FILES_MAX = 1000  # maximum number of Parquet files to count from their footers, which the driver reads sequentially
 
 
@@ -75,29 +75,29 @@ def count_rows(steps: StageSteps, index: int, number: int) -> CountedRows:
     """
     read = steps.graph.stages[index].sources[number].read
     if isinstance(read, MaterializedRows):
-        return _in_column_files(steps.left.read_by(index, read.stage), read.columns)
+        return _count_column_file_rows(steps.left.read_by(index, read.stage), read.columns)
     assert isinstance(read, Rows)
     splits = steps.sizing.splits[index, number]
     if steps.grant.skips:
         rows = None
     elif isinstance(read.form, Parquet):
-        rows = _in_parquet(splits, read)
+        rows = _count_parquet_rows(splits, read)
     else:  # Only a copy gives the exact size of the rows, which determines the number of part files.
-        rows = None if has_visible_parts(steps.graph, index) else _in_frame(splits, read)
+        rows = None if has_visible_parts(steps.graph, index) else _count_data_frame_rows(splits, read)
     if rows is not None:
         steps.counters.add_own({"bytes_in": splits.size, "records_in": rows.rows})
         return rows
     parts = _copy_to_column_files(steps, index, row_sources(steps, index, number), read.columns)
-    return _in_column_files(parts, read.columns)
+    return _count_column_file_rows(parts, read.columns)
 
 
-def _in_column_files(parts: Sequence[LeftPart], columns: tuple[Column, ...]) -> CountedRows:
+def _count_column_file_rows(parts: Sequence[MaterializedPart], columns: tuple[Column, ...]) -> CountedRows:
     """Returns the row counts of intermediate column files, as reported by the tasks that wrote them."""
     files = [(span_of(part), part.rows) for part in parts]
     return CountedRows(files, ColumnFiles(), columns, sum(part.raw_bytes for part in parts))
 
 
-def _in_parquet(splits: Splits, read: Rows) -> CountedRows | None:
+def _count_parquet_rows(splits: Splits, read: Rows) -> CountedRows | None:
     """Returns the row counts of Parquet files, read from their footers.
 
     Returns None if the files are too many or remote, if reading row ranges from them would be slow, or if a file is
@@ -132,7 +132,7 @@ def _in_parquet(splits: Splits, read: Rows) -> CountedRows | None:
     return CountedRows(files, read.form, read.columns, raw_bytes)
 
 
-def _in_frame(splits: Splits, read: Rows) -> CountedRows | None:
+def _count_data_frame_rows(splits: Splits, read: Rows) -> CountedRows | None:
     """Returns the row count of the Arrow file that holds a data frame, or None if its footer reports no rows."""
     from mrcore.formats.arrow.arrow_ipc import ArrowFile
     from mrcore.storage.filesystem.files import reading
@@ -150,7 +150,7 @@ def _in_frame(splits: Splits, read: Rows) -> CountedRows | None:
 
 def _copy_to_column_files(
     steps: StageSteps, index: int, sources: Sequence[RowSource], columns: tuple[Column, ...]
-) -> list[LeftPart]:
+) -> list[MaterializedPart]:
     """Runs a map step that copies each source to an intermediate column file, and returns these files."""
     grant = steps.grant
     specs = [
@@ -165,7 +165,7 @@ def _copy_to_column_files(
     else:
         steps.counters.add_row_maps(results)
     steps.left.hold(index, [result.output for result in results])
-    return list(map(left_part, results))
+    return list(map(materialized_part, results))
 
 
 def is_text(column: Column) -> bool:

@@ -69,7 +69,7 @@ class AnalyticTasks(StageTasks):
 
     @property
     def target(self) -> Target:
-        return PartWrite(columns=self.stage.left_columns)
+        return PartWrite(columns=self.stage.materialized_columns)
 
     def run_without_shuffle(self) -> list[TaskResult]:
         """Counts the input rows, runs the phases that they need, and returns the results of the ``attach`` tasks.

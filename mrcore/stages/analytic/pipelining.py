@@ -53,7 +53,7 @@ def is_pipelined(steps: StageSteps, index: int, ranges: int, raw_bytes: int) -> 
     if ranges >= min(slots, config.split_count(raw_bytes, slots)):
         return True
     # The row steps would run in fewer tasks, which is worthwhile only if they cost less than the column file.
-    writes_text = reader.table is None and reader.left_columns is None
+    writes_text = reader.table is None and reader.materialized_columns is None
     return not writes_text and not _computes_text(writing)
 
 

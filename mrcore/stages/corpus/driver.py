@@ -38,7 +38,7 @@ import msgspec
 from mrcore import resources
 from mrcore.base import config
 from mrcore.base.notes import note
-from mrcore.corpus.corpus_files import files_of_stage, note_doubtful_files
+from mrcore.corpus.corpus_files import files_of_stage, warn_about_suspicious_files
 from mrcore.corpus.fields import parts_of
 from mrcore.corpus.intermediate import IntermediateOutput
 from mrcore.corpus.job import TASKS_MAX
@@ -107,7 +107,7 @@ RUN_LEAST = 8 * config.MIB  # the lower bound for the size of a sorted run
 RUNS_AIM = 16
 FILES_MAX = 256  # maximum number of input files that a shuffle task keeps open
 # Up to this size, the driver concatenates local lists of removed documents itself, which is faster than a task.
-REMOVALS_HERE_BYTES = 2 * config.MIB
+DRIVER_REMOVALS_BYTES_MAX = 2 * config.MIB
 _NO_SOURCE = ElementSource(())
 
 
@@ -162,10 +162,10 @@ class Passes(StageTasks):
         self.report = Report(self.job)
         self._output: Output | IntermediateOutput
 
-    def tasks_most(self) -> int:
+    def max_concurrent_tasks(self) -> int:
         return TASKS_MAX
 
-    def run_instead(self) -> int:
+    def try_run_alternative(self) -> int:
         """Runs all passes and shuffles, and returns the number of output files."""
         job = self.job
         self._check_before_start()
@@ -173,7 +173,7 @@ class Passes(StageTasks):
             if isinstance(source.read, Documents) and isinstance(source.read.form, TextLines):
                 note_text_files(source.read.paths, self.steps.sizing.splits[self.index, number].inputs)
         if job.extracts and not job.is_verbatim:
-            note_doubtful_files(job.extracts, self.corpus)
+            warn_about_suspicious_files(job.extracts, self.corpus)
         with contextlib.ExitStack() as stack:
             if self.delivery is None:
                 self._output = IntermediateOutput(job, self.report, self.steps, self.index, self.corpus)
@@ -325,7 +325,7 @@ class Passes(StageTasks):
         arguments = Arguments(self.job, self._step, run_bytes=run_bytes, **more)
         return msgspec.msgpack.encode(arguments, enc_hook=lambda _: "")
 
-    def _own_arguments(self, name: str, task: int) -> dict[str, Any]:
+    def _per_task_arguments(self, name: str, task: int) -> dict[str, Any]:
         """Returns the fields of :class:`Arguments` that differ between the tasks of a pass over the corpus."""
         corpus = self.corpus
         fields: dict[str, Any] = {}
@@ -462,7 +462,7 @@ class Passes(StageTasks):
         def spec_of(number: int, task: int) -> TaskSpec:
             """Builds the spec that reads split ``task``. ``number`` is the task's index within its step."""
             rows = RowSource(files.splits.tasks[task], files.form_of(task), (), skips=steps.options.retries.skip_bad)
-            task_fields = {} if source else self._own_arguments(name, task)
+            task_fields = {} if source else self._per_task_arguments(name, task)
             if target is None:
                 task_fields |= self._write_arguments(task) | {"first_task": task - number}
             arguments = self.arguments(**fields | task_fields) if task_fields else shared_arguments
@@ -674,7 +674,7 @@ class Passes(StageTasks):
             members = self.reduce("gather", reads, self.runs(self._partitions), is_interim=True)
             verdicts = self.reduce("check", self.each_partition(members), to_tasks)
             counts, largest_sizes = zip(*[result.sizes for result in verdicts], strict=True)
-            self.report.add_components(sum(counts), max(largest_sizes), is_checked=bool(step.least))
+            self.report.add_components(sum(counts), max(largest_sizes), is_checked=bool(step.min_equal_hashes))
         else:
             verdicts = self.reduce("compare", hash_reads, to_tasks)
         repeats = [[read_of(f"repeats {self._step}", [result], OWN)] if step.rewrites else [] for result in corpus_runs]
@@ -937,7 +937,7 @@ class Passes(StageTasks):
         steps = self.steps
         if not steps.deliveries[self.index].upload:
             # The lists are in the driver's work directory, which the workers of a cluster may be unable to read.
-            if steps.options.cluster is not None or sum(size for _, size in lists) <= REMOVALS_HERE_BYTES:
+            if steps.options.cluster is not None or sum(size for _, size in lists) <= DRIVER_REMOVALS_BYTES_MAX:
                 from mrcore.corpus.joining import local_blocks, removed_lines
 
                 blocks = local_blocks([path for path, _ in lists])

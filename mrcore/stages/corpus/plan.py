@@ -7,8 +7,19 @@ import itertools
 from msgspec.structs import replace
 
 from mrcore.base.config import GIB, MIB
-from mrcore.corpus.job import EXTRACTION_BYTES, FRAME, TASK_LEAST, TASKS_MAX, CorpusJob
-from mrcore.corpus.steps import Classify, Decontaminate, Dedup, Mix, Rewrite, Score, Step, Tokenize, Write, share_found
+from mrcore.corpus.job import EXTRACTION_BYTES, FRAME, TASK_MEMORY_MIN, TASKS_MAX, CorpusJob
+from mrcore.corpus.steps import (
+    Classify,
+    Decontaminate,
+    Dedup,
+    Mix,
+    Rewrite,
+    Score,
+    Step,
+    Tokenize,
+    Write,
+    band_match_probability,
+)
 from mrcore.engine.scan.splits import plan_splits
 from mrcore.errors import UsageError
 from mrcore.formats.codecs.compressed import READABLE, kind_of
@@ -125,7 +136,7 @@ class CorpusStage(StageKind, frozen=True):
         job = self.job
         writer_bytes = max([MEMORY[job.compression_of(file)] for file in splits.inputs], default=0)
         reserved_bytes = max([EXTRACTION_BYTES.get(job.extracts, 0), *[step.reserved_bytes for step in job.steps]])
-        return TASK_LEAST + 2 * MIB * len(job.filters) + writer_bytes + reserved_bytes
+        return TASK_MEMORY_MIN + 2 * MIB * len(job.filters) + writer_bytes + reserved_bytes
 
     def disk_use(self, stage: Stage, splits: Splits) -> DiskUse:
         return DiskUse(other_bytes=tmp_bytes(self.job, splits, self.job.steps), is_upper_bound=False)
@@ -176,9 +187,9 @@ class CorpusStage(StageKind, frozen=True):
         return f"{graph.stages[index].sources[0].read.method}, {self.method}"
 
     def explain(self, graph: StageGraph, index: int, sources_max: int | None = None) -> StageText:
-        from mrcore.plan.physical.explain import fused_text, joined
+        from mrcore.plan.physical.explain import fused_text, join_operator_texts
 
-        return fused_text(graph.stages[index], sources_max, reduce=joined(["in passes", self.describe()]))
+        return fused_text(graph.stages[index], sources_max, reduce=join_operator_texts(["in passes", self.describe()]))
 
     def dry_run(self, graph: StageGraph, index: int, sizing: Sizing) -> DryRun:
         lines = []
@@ -186,7 +197,9 @@ class CorpusStage(StageKind, frozen=True):
             lines.append(f"step       {step}")
             if isinstance(step, Dedup) and step.near:
                 similarities = [tenths / 10 for tenths in range(max(1, min(5, round(10 * step.near) - 2)), 10)]
-                curve = [f"{share_found(value, step.bands, step.rows):.1%} at {value}" for value in similarities]
+                curve = [
+                    f"{band_match_probability(value, step.bands, step.rows):.1%} at {value}" for value in similarities
+                ]
                 lines.append(f"minhash    {step.bands} bands of {step.rows} rows find {', '.join(curve)}")
         return DryRun("", lines)
 

@@ -22,7 +22,7 @@ _FUNCTIONS = {
     "join": "mrcore.corpus.joining.join_pieces",
     "join table": "mrcore.corpus.scan.join_table",
     "removed": "mrcore.corpus.joining.join_removals",
-    "fill": "mrcore.corpus.mixing.fill_rest",
+    "fill": "mrcore.corpus.mixing.select_partial_epoch",
     "partitions": "mrcore.corpus.partitioning.write_partitions",
     **dict.fromkeys(("order", "cut", "shards"), "mrcore.corpus.tokens.shards.run_shard_task"),
 }
@@ -40,7 +40,7 @@ def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                 module, _, name = _FUNCTIONS[task.function].rpartition(".")
                 getattr(importlib.import_module(module), name)(task)
             elif isinstance(task.step, Dedup):
-                task.found["sizes"] = _deduplicate(task, task.step)
+                task.result_fields["sizes"] = _deduplicate(task, task.step)
             elif isinstance(task.step, Decontaminate):
                 _decontaminate(task, task.step)
             else:
@@ -75,7 +75,9 @@ def _deduplicate(task: Task, step: Dedup) -> tuple[int, ...]:
             return dedup.label_stars(records, writer)
         case "gather":
             return dedup.gather(records, task.records("signatures"), writer)
-    return dedup.Checker(task.allocate, step.bands, step.rows, step.least, counts_duplicates).check(records, writer)
+    return dedup.Checker(task.allocate, step.bands, step.rows, step.min_equal_hashes, counts_duplicates).check(
+        records, writer
+    )
 
 
 def _decontaminate(task: Task, step: Decontaminate) -> None:
@@ -104,4 +106,4 @@ def _decontaminate(task: Task, step: Decontaminate) -> None:
                 line += b',"documents":%d' % documents
             file.write(line + b"}\n")
             count += 1
-        task.found["records_out"] = count
+        task.result_fields["records_out"] = count

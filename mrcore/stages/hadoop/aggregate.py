@@ -98,7 +98,7 @@ def _checked(batch: bytes, pattern: re.Pattern[bytes], expected: str) -> bytes:
     return batch
 
 
-def _of_longs(fold: Callable[[Iterable[int]], int]) -> Callable[[Batches, int], bytes]:
+def _long_aggregator(fold: Callable[[Iterable[int]], int]) -> Callable[[Batches, int], bytes]:
     """Returns an aggregator that applies ``fold`` (sum, min or max) to a key's values as 64-bit integers."""
 
     def fold_batch(batch: bytes) -> int:
@@ -125,7 +125,7 @@ def _double_sum(batches: Batches, memory: int) -> bytes:
     return _java_double(total)
 
 
-def _of_strings(choose: Callable[..., bytes]) -> Callable[[Batches, int], bytes]:
+def _string_aggregator(choose: Callable[..., bytes]) -> Callable[[Batches, int], bytes]:
     """Returns an aggregator that applies ``choose`` (min or max) to a key's values, in Java's string order."""
 
     def java_order(value: bytes) -> bytes:
@@ -207,12 +207,12 @@ def _java_double(number: float) -> bytes:
 
 
 _AGGREGATORS: dict[str, Callable[[Batches, int], bytes]] = {
-    "LongValueSum": _of_longs(sum),
-    "LongValueMax": _of_longs(max),
-    "LongValueMin": _of_longs(min),
+    "LongValueSum": _long_aggregator(sum),
+    "LongValueMax": _long_aggregator(max),
+    "LongValueMin": _long_aggregator(min),
     "DoubleValueSum": _double_sum,
-    "StringValueMax": _of_strings(max),
-    "StringValueMin": _of_strings(min),
+    "StringValueMax": _string_aggregator(max),
+    "StringValueMin": _string_aggregator(min),
     "UniqValueCount": _unique_count,
     "ValueHistogram": _histogram,
 }

@@ -34,7 +34,7 @@ _PIECE_BYTES = 256 << 10
 # The polling interval while another task unpacks the archive.
 _LOCK_PAUSE_S = 0.02
 # The errors of a corrupt archive. zipfile raises RuntimeError for encryption and for an unknown compression method.
-_DAMAGE = (
+_CORRUPT_ARCHIVE_ERRORS = (
     tarfile.TarError,
     zipfile.BadZipFile,
     zlib.error,
@@ -191,7 +191,7 @@ def _reporting_damage(label: str) -> Iterator[None]:
     """Converts the errors of reading a corrupt archive into an InputError that names ``label``."""
     try:
         yield
-    except _DAMAGE as error:
+    except _CORRUPT_ARCHIVE_ERRORS as error:
         raise _invalid(label, str(error) or "it ends too early") from None
 
 

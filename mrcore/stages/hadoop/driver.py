@@ -12,7 +12,7 @@ from mrcore.executors.base import Merge, Step
 from mrcore.runtime.stages.runner import StageRunner, StageTasks
 from mrcore.stages.hadoop.plan import StreamingStage
 from mrcore.stages.hadoop.splits import extents_of
-from mrcore.storage.inputs.remote_files import host_and_place
+from mrcore.storage.inputs.remote_files import split_host_path
 
 
 class StreamingTasks(StageTasks):
@@ -30,7 +30,7 @@ class StreamingTasks(StageTasks):
     def target(self) -> PartWrite:
         return PartWrite(is_result=True, text=self.stage.part_options)
 
-    def tasks_most(self) -> int:
+    def max_concurrent_tasks(self) -> int:
         return max(1, len(self._spans), self._job.reducers)
 
     def run_without_shuffle(self) -> list[TaskResult]:
@@ -85,4 +85,4 @@ def url_of(path: bytes) -> bytes:
     """Returns a path in the form that Hadoop passes to programs: ``file:/data/a b.txt``, without escapes."""
     if is_url(path):
         return os.fsencode(without_secrets(os.fsdecode(path)))
-    return path if host_and_place(path) is not None else b"file:" + os.path.abspath(path)
+    return path if split_host_path(path) is not None else b"file:" + os.path.abspath(path)

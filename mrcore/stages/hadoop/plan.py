@@ -9,7 +9,7 @@ from mrcore.base.config import MIB
 from mrcore.engine.least_memory import MERGE_LEAST, combiner_least
 from mrcore.errors import shown
 from mrcore.formats.discovery.inputs import Input, find_inputs
-from mrcore.formats.discovery.paths import Paths, like
+from mrcore.formats.discovery.paths import Paths, with_options_of
 from mrcore.formats.text.text_options import TextOptions
 from mrcore.plan.physical.input_splits import Splits
 from mrcore.plan.physical.outputs import Lines
@@ -74,7 +74,7 @@ class StreamingStage(StageKind, frozen=True):
     ) -> Splits:
         """Splits the input as Hadoop does, for any number of workers, because a mapper's output can depend on it."""
         assert isinstance(source.read, Files)
-        files = _as_often_as_named(inputs.inputs, source.read)
+        files = _with_duplicate_inputs(inputs.inputs, source.read)
         if self.job.lines_per_map:
             spans = spans_by_lines(files, self.job.lines_per_map)
             largest_bytes = max([span.stop - span.start for span in spans], default=0)
@@ -109,14 +109,14 @@ class StreamingStage(StageKind, frozen=True):
 
 def graph_of(reducer: StreamingStage, paths: Paths, *, raw: bool, compression: str) -> StageGraph:
     """Returns the one-stage graph of a job that reads ``paths`` and writes optionally compressed part files."""
-    paths = like(paths, paths)
+    paths = with_options_of(paths, paths)
     paths.reader = "copy"  # programs may take any bytes
     paths.skips_hidden = True
     lines = Lines("text", reducer.job.reducers or None, text=TextOptions("", compression) if compression else None)
     return StageGraph((Stage((Source(Text(paths, raw=raw)),), reducer=reducer, emit=lines),), (0,))
 
 
-def _as_often_as_named(inputs: list[Input], read: Files) -> list[Input]:
+def _with_duplicate_inputs(inputs: list[Input], read: Files) -> list[Input]:
     """Returns the input files, each repeated once for every input path that matches it.
 
     Hadoop reads such a file repeatedly, whereas mrcore's listing removes duplicates.
@@ -127,7 +127,7 @@ def _as_often_as_named(inputs: list[Input], read: Files) -> list[Input]:
     by_inode = {source.state[:2]: source for source in inputs if source.state is not None}
     matches = []
     for path in read.paths:
-        for listed_file in find_inputs(like(read.paths, [path]), raw=True):
+        for listed_file in find_inputs(with_options_of(read.paths, [path]), raw=True):
             source = by_path.get(listed_file.path) or (listed_file.state and by_inode.get(listed_file.state[:2]))
             if source:
                 matches.append(source)

@@ -110,7 +110,7 @@ class TaskPrograms:
         log = ProgramLog(ctx or self.ctx, job.reporter_prefix)
         with Program(command, log, self._place, lambda: self._env.progress(0)) as program:
             yield program
-        if program.has_left_input:
+        if program.closed_input_early:
             report(_LEFT_INPUT, 1, f"the {role} of {self._place}")
 
     def count(self, name: str, records: int) -> None:

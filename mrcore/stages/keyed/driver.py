@@ -37,7 +37,7 @@ class KeyedTasks(StageTasks):
 
     @property
     def target(self) -> Target:
-        return PartWrite(columns=self.stage.left_columns)
+        return PartWrite(columns=self.stage.materialized_columns)
 
     def run_without_shuffle(self) -> list[TaskResult]:
         reducer = self.stage.reducer

@@ -23,7 +23,7 @@ from mrcore.engine.keyed.runs import Run, RunFolder
 from mrcore.engine.keyed.steps import AnyKeyedStep
 from mrcore.engine.operators.row_spec import Clock, columns_after
 from mrcore.engine.parts import open_part
-from mrcore.engine.rows.failing_rows import SoundRows
+from mrcore.engine.rows.failing_rows import FailingRowSkipper
 from mrcore.engine.rows.row_pipeline import memory_of_ids, pipeline_of, tables_of
 from mrcore.engine.scan.row_reader import held_by_reader, reader_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, sequential
@@ -77,7 +77,7 @@ def _distribute(
     reader = reader_of(source, spec.memory, env.progress, env.left_out, env.folder)
     pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env)
     pipeline.begin_task(spec.task)
-    pipeline.hold_ids(id_bytes, os.path.dirname(env.output))
+    pipeline.set_dedup_budget(id_bytes, os.path.dirname(env.output))
     has_clock = any(isinstance(row_step, Clock) for row_step in source.steps)
     clock = pipeline.clock if work.tracks_latest and has_clock else None
     if clock is not None:
@@ -86,7 +86,7 @@ def _distribute(
     has_rows = work.input < len(step.input_sides)
     columns = {work.input: columns_after(source.columns, source.steps)} if has_rows else {}
     buffer = operators.SortBuffer(step, columns, memory * 3 // 4, spill_directory)
-    sound_rows = SoundRows(source, env.left_out)
+    sound_rows = FailingRowSkipper(source, env.left_out)
     latest_time = TIME_MIN
     bytes_in = 0
     for span in map(env.located, source.spans):
@@ -94,7 +94,9 @@ def _distribute(
         pipeline.begin(span.path, continues=span.continues)
         try:
             with sequential(span, source, env) as text:
-                for batch in itertools.chain.from_iterable(map(pipeline.run, sound_rows.of(reader, text, span.path))):
+                for batch in itertools.chain.from_iterable(
+                    map(pipeline.run, sound_rows.valid_batches(reader, text, span.path))
+                ):
                     if has_rows:
                         buffer.add(work.input, batch, spec.task << ROW_BITS)
                     else:

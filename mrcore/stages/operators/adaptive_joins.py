@@ -13,7 +13,7 @@ from mrcore.engine.operators.row_shuffles import JOIN_INPUTS, LEFT, RIGHT
 from mrcore.engine.operators.row_spec import Lookup, Select, columns_after, selection_of
 from mrcore.formats.row_form import CARRIED_KEYS, Column, JsonLines
 from mrcore.kernels.join.lookup import FILTER
-from mrcore.plan.joins import SPARED
+from mrcore.plan.joins import FILTERABLE_SIDES
 from mrcore.plan.physical.fusion import native_reduce, pairing_of, scanned
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.partitions import has_visible_parts
@@ -68,7 +68,7 @@ class AdaptiveJoin(NamedTuple):
         """Returns whether the keys of input ``number`` may serve as a runtime filter on the other input."""
         names = {name for _, name in self._key_pairs(number)}
         keys = [column for column in self.inputs[number].columns if column.name in names]
-        return can_materialize(keys) and JOIN_INPUTS[1 - number] in SPARED[self.join.how]
+        return can_materialize(keys) and JOIN_INPUTS[1 - number] in FILTERABLE_SIDES[self.join.how]
 
     def runtime_filter(self, number: int) -> Lookup:
         """Returns the step that filters the other input by the keys of input ``number``, read as side input 0."""

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from mrcore.base import config
 from mrcore.engine.spec import PartWrite, RowSource, Span, TextSource
-from mrcore.formats.discovery.inputs import LOOK_BYTES
+from mrcore.formats.discovery.inputs import SNIFF_FILE_BYTES_MIN
 from mrcore.plan.physical.input_splits import PYTHON_SPLIT_MIN
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.scans import Text
@@ -104,7 +104,7 @@ def _divide_spans(spans: Sequence[Span], count: int) -> Iterator[tuple[Span, ...
     task_spans: list[Span] = []
     bytes_left = share_bytes
     for span in spans:
-        can_cut = not span.packing and span.size >= LOOK_BYTES  # a smaller file may turn out to be compressed
+        can_cut = not span.packing and span.size >= SNIFF_FILE_BYTES_MIN  # a smaller file may turn out to be compressed
         while can_cut and span.stop - span.start > bytes_left:
             yield (*task_spans, replace(span, stop=span.start + bytes_left))
             span = replace(span, start=span.start + bytes_left)

@@ -16,7 +16,7 @@ from mrcore.plan.physical.partitions import shuffle_of
 from mrcore.plan.physical.scans import MaterializedRows, Objects, Shuffled, Stored
 from mrcore.plan.physical.stages import Source
 from mrcore.runtime.stages.key_types import guess_key_type, key_type_of
-from mrcore.runtime.stages.left_parts import LeftPart, left_part
+from mrcore.runtime.stages.left_parts import MaterializedPart, materialized_part
 from mrcore.runtime.stages.reduce_ranges import KeyGroups, with_samples
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import row_sources, task_sources
@@ -74,12 +74,12 @@ class OperatorTasks(StageTasks):
             table=stage.table,
             folders=tuple([column.name for column in stage.emit.folders]),
             text=stage.part_options,
-            columns=stage.left_columns,
+            columns=stage.materialized_columns,
             partition_by=stage.partition_by,
             last_rows=stage.emit.last_rows if isinstance(stage.emit, RowSlice) and stage.exchange is None else 0,
         )
 
-    def tasks_most(self) -> int:
+    def max_concurrent_tasks(self) -> int:
         maps = sum(len(self._reads(number)) for number in range(len(self.sources)))
         return max(1, maps) if self.stage.exchange is None else max(maps, self._partitions)
 
@@ -250,7 +250,7 @@ class OperatorTasks(StageTasks):
 
     # ---- reduce tasks
 
-    def reduce_specs(self, runs: Sequence[LeftPart]) -> list[TaskSpec]:
+    def reduce_specs(self, runs: Sequence[MaterializedPart]) -> list[TaskSpec]:
         """Returns a spec for each partition. :meth:`reduce_half` adds the key type once map tasks have reported it."""
         from mrcore.runtime.stages.merged_parts import sampled_for_merge
 
@@ -284,7 +284,7 @@ class OperatorTasks(StageTasks):
 
     # ---- other ways to run
 
-    def run_instead(self) -> int | None:
+    def try_run_alternative(self) -> int | None:
         """Runs the stage by a shortcut: reusing a cache, seeking to a row slice, or a hash join.
 
         Returns the number of parts written, or None if the stage must run as planned.
@@ -295,7 +295,7 @@ class OperatorTasks(StageTasks):
             self.steps.left.put(
                 self.index,
                 [
-                    LeftPart(
+                    MaterializedPart(
                         part.path, part.size, part.payload, raw_bytes=part.raw_bytes, is_cached=True, rows=part.rows
                     )
                     for part in read.parts
@@ -322,13 +322,13 @@ class OperatorTasks(StageTasks):
 
     def _run_slice_alone(self, row_slice: RowSlice) -> int | None:
         """Reads only the rows of a slice, and returns the number of parts, or None if the input cannot seek to rows."""
-        from mrcore.runtime.stages.row_slices import leave_slice, skip_to_slice
+        from mrcore.runtime.stages.row_slices import materialize_slice, skip_to_slice
 
         specs = skip_to_slice(self.steps, self.index, self._specs_writing(self.target), row_slice)
         if specs is None:
             return None
         maps = self.steps.run(self.index, Step("map", specs, reads_input=self.reads_input))[0] if specs else []
         self.count_maps(maps)
-        parts = [left_part(result) for result in maps]
-        leave_slice(self.steps, self.index, parts, replace(row_slice, start=0, stop=None))
+        parts = [materialized_part(result) for result in maps]
+        materialize_slice(self.steps, self.index, parts, replace(row_slice, start=0, stop=None))
         return len(maps)

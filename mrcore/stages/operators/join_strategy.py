@@ -37,7 +37,7 @@ from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.outputs import Runs
 from mrcore.plan.physical.scans import MaterializedRows, Rows, Shuffled
 from mrcore.plan.table_statistics import statistics_of_files
-from mrcore.runtime.stages.left_parts import left_part
+from mrcore.runtime.stages.left_parts import materialized_part
 from mrcore.runtime.stages.pipelines import VALUE_BYTES, Pipeline, stored_rows
 from mrcore.runtime.stages.scan_sources import row_sources
 from mrcore.runtime.stages.table_steps import build_table, table_limit
@@ -48,7 +48,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.operators.row_spec import Lookup, RowStep
     from mrcore.plan.physical.input_splits import Splits
-    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.left_parts import MaterializedPart
     from mrcore.runtime.stages.table_steps import Table
     from mrcore.stages.operators.adaptive_joins import AdaptiveJoin, JoinInput
     from mrcore.stages.operators.driver import OperatorTasks
@@ -256,7 +256,7 @@ class JoinStrategy:
         stored = stored_rows(parts, rows.columns)
         return stored._replace(fraction=min(1.0, rows.fraction * stored.rows / max(1.0, rows.rows)))
 
-    def _write(self, rows: Pipeline, *, is_counted: bool = True) -> list[LeftPart]:
+    def _write(self, rows: Pipeline, *, is_counted: bool = True) -> list[MaterializedPart]:
         """Runs a pipeline as a map step that writes column files, and returns these files.
 
         Args:
@@ -271,7 +271,7 @@ class JoinStrategy:
         maps, _ = steps.run(self._index, Step("map", specs, reads_input=rows.reads_input and is_counted, stays=True))
         if is_counted:
             steps.counters.add_maps(maps, native=False, reads_input=not rows.reads_columns)
-        return [left_part(result) for result in maps]
+        return [materialized_part(result) for result in maps]
 
 
 def _rows_in(splits: Splits, read: Rows) -> float:

@@ -3,9 +3,9 @@
 Native row kernels run the operators that the planner could fuse. Everything else goes through a chain of Python
 functions, which the task builds when the first element needs it.
 
-The output determines the outer function: ``_run_part``, ``_run_pairs`` or ``_run_flat`` creates a *sink*. The input
-determines the inner function: ``_run_text``, ``_run_rows`` or ``_run_elements`` reads records into a *feed*, which
-pushes them through the chain into the sink.
+The output determines the outer function: ``_run_part``, ``_run_pairs`` or ``_run_row_shuffle`` creates a *sink*. The
+input determines the inner function: ``_run_text``, ``_run_rows`` or ``_run_elements`` reads records into a *feed*,
+which pushes them through the chain into the sink.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from mrcore.engine.operators.user_functions import MAP_PARTITIONS, PythonFunctio
 from mrcore.engine.parts import open_part
 from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.python.record_progress import RecordProgress, SteppedElementFeed, row_places
-from mrcore.engine.python.user_code import Enough, UserCode, UserErrors, leave_if_forked, raised_by_us, set_up
+from mrcore.engine.python.user_code import Enough, UserCode, UserErrors, exit_if_forked, raised_by_us, set_up
 from mrcore.engine.record_page import RecordPage, offsets_of
 from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking, sequential
 from mrcore.engine.skipped_rows import OFFSET, SkippedRow
@@ -78,13 +78,13 @@ if TYPE_CHECKING:
 TOP_BYTES = 192 << 20  # the memory limit for the groups of a top-N; only the pages in use are touched
 
 
-class _OwnRunWriter(RunWriter):
+class _ForkSafeRunWriter(RunWriter):
     """A run writer that makes any child forked by a user function exit before it can write to the task's file."""
 
     pid: int
 
     def begin(self) -> None:
-        leave_if_forked(self.pid)
+        exit_if_forked(self.pid)
         super().begin()
 
 
@@ -185,7 +185,7 @@ def run_operator_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                 return _run_part(task, spec.target)
             assert isinstance(spec.target, ShuffleWrite)
             if task.plan.row_shuffle is not None:
-                return _run_flat(task, spec.target, task.plan.row_shuffle)
+                return _run_row_shuffle(task, spec.target, task.plan.row_shuffle)
             return _run_pairs(task, spec.target)
     finally:
         # The context and the feed refer to each other, which would keep the buffers until a garbage collection.
@@ -330,7 +330,7 @@ def _run_pairs(task: MapTask, target: ShuffleWrite) -> TaskResult:
     )
 
 
-def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskResult:
+def _run_row_shuffle(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskResult:
     """Packs the rows of a sort, a top-N or a join into shuffle records, and writes them to a run file by partition."""
     from mrcore.engine.python.row_output import RowTaker
     from mrcore.kernels.shuffle.buckets import BucketWriter
@@ -345,7 +345,7 @@ def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskR
     top_bytes = min(TOP_BYTES, memory // 3) if shuffle.best else 0
     # The buckets get the memory that the top-N groups do not, less a reserve of a sixteenth.
     writer = env.take(BucketWriter, (target.partitions, memory - memory // 16 - top_bytes))
-    run = _OwnRunWriter(
+    run = _ForkSafeRunWriter(
         env.output,
         target.partitions,
         kind="buckets",
@@ -375,7 +375,7 @@ def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskR
         bytes_in, records_in = _run_source(task, PairPacker(writer, ValueCodec(dumps, loads), packer))
         if packer is not None:
             packer.trim()
-        leave_if_forked(run.pid)
+        exit_if_forked(run.pid)
         writer.finish()
     env.give(writer)
     return TaskResult(
@@ -422,7 +422,7 @@ def _run_source(task: MapTask, sink: Sink) -> tuple[int, int]:
     with UserCode(task.where):
         set_up(program.setup, ctx)
     # Elements that teardown emits pass only through the steps from this index on.
-    teardown_index = len(program.steps) - task.plan.steps_behind_hooks
+    teardown_index = len(program.steps) - task.plan.steps_after_hooks
     with contextlib.closing(task.page):
         if any(kind == MAP_PARTITIONS for kind, _ in program.steps):
             return _run_partition(task, teardown_index, sink)

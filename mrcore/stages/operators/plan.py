@@ -20,8 +20,8 @@ from mrcore.plan.physical.outputs import Elements, Runs
 from mrcore.plan.physical.partitions import (
     ROWS_PART_BYTES,
     STREAM_RANGES,
-    inner_parts,
-    leaves_merged_rows,
+    intermediate_partitions,
+    writes_ordered_rows_natively,
     parts_of,
 )
 from mrcore.plan.physical.scans import Files, Rows, Stored
@@ -135,7 +135,7 @@ class OperatorChain(StageKind, frozen=True):
         return operators_of(graph, index, phase, combines=isinstance(reducer, GroupPairs) and reducer.combines)
 
     def explain(self, graph: StageGraph, index: int, sources_max: int | None = None) -> StageText:
-        from mrcore.plan.physical.explain import IN_PYTHON, StageText, marked
+        from mrcore.plan.physical.explain import IN_PYTHON, StageText, with_python_mark
 
         stage = graph.stages[index]
         sources = stage.sources[:sources_max]
@@ -153,7 +153,7 @@ class OperatorChain(StageKind, frozen=True):
             tier = "translated: native code runs the mapper, and Python takes unusual records"
         # If the kernels run all operators, Python only builds the output objects or lines.
         is_output_alone = tier.startswith("python") and not any(IN_PYTHON in text for text in (*maps, reduce or ""))
-        return StageText(tier, maps, reduce, marked(stage.emit.describe(), is_output_alone), tuple(remarks))
+        return StageText(tier, maps, reduce, with_python_mark(stage.emit.describe(), is_output_alone), tuple(remarks))
 
 
 def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: bool, density: int = 1) -> int:
@@ -170,7 +170,7 @@ def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: 
     assert stage.exchange is not None
     if stage.exchange.partitions is not None:
         return stage.exchange.partitions
-    if leaves_merged_rows(stage):
+    if writes_ordered_rows_natively(stage):
         return 1
     if files := graph.files_of(index):
         return parts_of(files) or config.reducers(read_bytes * density)
@@ -181,7 +181,7 @@ def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: 
         return 1  # native code writes no keys to merge by; the reduce tasks divide the partition into key ranges
     if not known:
         return STREAM_RANGES
-    return inner_parts(read_bytes, ROWS_PART_BYTES if is_native else PART_BYTES)
+    return intermediate_partitions(read_bytes, ROWS_PART_BYTES if is_native else PART_BYTES)
 
 
 # ---- identity
@@ -235,7 +235,7 @@ def _computes_rows(stage: Stage) -> bool:
 
 def _show_source(stage: Stage, source: Source, *, is_translated: bool) -> str:
     """Returns the ``explain()`` text of one source, marking the operators that run in Python."""
-    from mrcore.plan.physical.explain import marked, show_source
+    from mrcore.plan.physical.explain import with_python_mark, show_source
 
     read = source.read
     if isinstance(read, Rows):
@@ -245,7 +245,7 @@ def _show_source(stage: Stage, source: Source, *, is_translated: bool) -> str:
     if isinstance(stage.reducer, GroupPairs) and stage.reducer.combines:
         has_pairs = source.key is None  # only the records of a shuffle key are combined natively
         in_python = has_pairs or native_count < len(source.operators)
-        combiner = marked(f"{stage.reducer.describe()} in each task", in_python)
+        combiner = with_python_mark(f"{stage.reducer.describe()} in each task", in_python)
     return show_source(stage, source, read.describe(), native_count, combiner, is_translated=is_translated)
 
 
@@ -261,16 +261,18 @@ def _count_native(stage: Stage, source: Source) -> int:
 
 def _show_reduce(stage: Stage) -> str:
     """Returns the ``explain()`` text of a stage's shuffle and reduce operators."""
-    from mrcore.plan.physical.explain import joined, marked
+    from mrcore.plan.physical.explain import join_operator_texts, with_python_mark
 
     assert stage.exchange is not None and stage.reducer is not None
     in_python = fusion.native_reduce(stage) is None
     # A sort's single partition is divided into key ranges.
     if stage.merge is None and stage.after and stage.after[0].method == "sort":
         texts = ["sort", *[operator.describe() for operator in stage.after]]
-        return joined(["by key range", *[marked(text, in_python) for text in texts]])
+        return join_operator_texts(["by key range", *[with_python_mark(text, in_python) for text in texts]])
     operators = stage.after if stage.merge is not None else (stage.reducer, *stage.after)
-    return joined([stage.exchange.describe(), *[marked(operator.describe(), in_python) for operator in operators]])
+    return join_operator_texts(
+        [stage.exchange.describe(), *[with_python_mark(operator.describe(), in_python) for operator in operators]]
+    )
 
 
 def _show_tier(stage: Stage) -> str:

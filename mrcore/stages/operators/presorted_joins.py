@@ -19,7 +19,7 @@ from mrcore.plan.physical.fusion import native_map, native_reduce, scanned
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.partitions import has_visible_parts
 from mrcore.plan.physical.scans import MaterializedRows
-from mrcore.runtime.stages.left_parts import left_part
+from mrcore.runtime.stages.left_parts import materialized_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -45,7 +45,7 @@ def write_presorted(steps: StageSteps, index: int, joined: Pipeline) -> int:
     sources = rows.sources(steps.sizing.slots)
     if has_visible_parts(steps.graph, index):  # the sort would have written a single file
         sources = [replace(sources[0], spans=tuple([span for source in sources for span in source.spans]))]
-    target = PartWrite(columns=steps.graph.stages[index].left_columns)
+    target = PartWrite(columns=steps.graph.stages[index].materialized_columns)
     grant = steps.grant
     specs = [
         TaskSpec(task, source, (WriteRows(),), target, grant.memory, grant.survives)
@@ -53,7 +53,7 @@ def write_presorted(steps: StageSteps, index: int, joined: Pipeline) -> int:
     ]
     maps, _ = steps.run(index, Step("map", specs, stays=True))
     steps.counters.add_maps(maps, native=False, reads_input=False)
-    steps.left.put(index, [left_part(result) for result in maps])
+    steps.left.put(index, [materialized_part(result) for result in maps])
     return len(maps)
 
 
@@ -64,7 +64,7 @@ def _pipeline_without_sort(graph: StageGraph, index: int, joined: Pipeline) -> P
     if not isinstance(sort, RowSort) or not sort.is_by_position or len(stage.sources) > 1:
         return None
     (source,) = stage.sources
-    is_plain_output = type(stage.emit) is Lines and stage.left_columns is not None and stage.limit is None
+    is_plain_output = type(stage.emit) is Lines and stage.materialized_columns is not None and stage.limit is None
     if not is_plain_output or not stage.ordered or not isinstance(source.read, MaterializedRows) or source.sides:
         return None
     map_side = native_map(stage, source)

@@ -22,7 +22,7 @@ from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.python.row_output import write_merged
 from mrcore.engine.python.spelled_sums import is_addition, is_group_sum
 from mrcore.engine.python.user_code import Enough, UserCode, report_second_loop, set_up, shown_value
-from mrcore.engine.python.verification import is_tried, tried_again
+from mrcore.engine.python.verification import is_verifiable, tried_again
 from mrcore.engine.record_page import RecordPage
 from mrcore.engine.rows.spilled_rows import HeldRows, HoldsRows
 from mrcore.engine.spec import PartWrite, RunSource, TaskResult
@@ -216,7 +216,7 @@ def _reducer(
     aggregate: Any = shuffle.aggregate
     check = None
     # Verify the combiner again, because each map task could test it only on its own values.
-    if program.verify and is_tried(shuffle):
+    if program.verify and is_verifiable(shuffle):
         check = functools.partial(tried_again, shuffle, ctx=ctx)
     fields = grouping.order.grouping_fields
     # Choose how a group's values are folded, and detect a plain sum, which the kernel can compute by itself.

@@ -31,7 +31,7 @@ from mrcore.plan.physical.fusion import native_map, native_reduce
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.partitions import has_visible_parts
 from mrcore.plan.physical.scans import MaterializedRows, Shuffled
-from mrcore.runtime.stages.left_parts import left_part, span_of
+from mrcore.runtime.stages.left_parts import materialized_part, span_of
 from mrcore.runtime.stages.pipelines import VALUE_BYTES, Pipeline, stored_rows
 from mrcore.stages.operators.adaptive_joins import AdaptiveJoin, adaptive_join, join_input
 from mrcore.stages.operators.join_strategy import JoinStrategy
@@ -90,7 +90,7 @@ class SortedJoinStrategy(JoinStrategy):
             return None
         if type(stage.emit) is not Lines or stage.emit.grouped or stage.emit.folders or stage.partition_by:
             return None
-        if (stage.left_columns is None and not stage.ordered) or (self._partitions > 1 and self._shows_parts):
+        if (stage.materialized_columns is None and not stage.ordered) or (self._partitions > 1 and self._shows_parts):
             return None  # each shuffle partition must become its own part
         if native_reduce(stage) is None or any(key.as_float for key in stage.join.left.by):
             return None
@@ -173,7 +173,7 @@ class SortedJoinStrategy(JoinStrategy):
         if (runs := self._run(plan, probe, [(source, None) for source in probe.sources(sizing.slots)], None)) is None:
             return None
         steps.left.hold(self._index, [run.output for run in runs])
-        probe = stored_rows([left_part(run) for run in runs], probe.columns)
+        probe = stored_rows([materialized_part(run) for run in runs], probe.columns)
         # A fallback shuffle can read these files, because the rows of each key are still in order.
         inputs[1 - build] = probe
         # Step 2: join by key range, with enough tasks that each needs at most a quarter of its spare memory.
@@ -219,7 +219,8 @@ def _divide(runs: list[TaskResult], probe: Pipeline, tasks: int) -> list[Work]:
     work: list[Work] = []
     for start, stop in itertools.pairwise(sorted({0, *boundaries, len(cumulative_rows)})):
         spans = [
-            replace(span_of(left_part(run)), row_range=(sum(run.sizes[:start]), sum(run.sizes[:stop]))) for run in runs
+            replace(span_of(materialized_part(run)), row_range=(sum(run.sizes[:start]), sum(run.sizes[:stop])))
+            for run in runs
         ]
         work.append((replace(probe.scan, spans=tuple(spans)), (start, stop)))
     return work

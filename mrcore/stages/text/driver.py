@@ -1,8 +1,8 @@
 """The driver side of text stages, which output sorted lines, or sorted keys with their counts or postings.
 
-The stage runner first calls ``run_instead``, which handles the stages whose result is only a number. It then calls
-``run_special_shuffle``, and if that returns None, runs the default shuffle of ``map_specs`` and ``reduce_specs``. A
-word count of files uses the special shuffle, which is in :mod:`mrcore.stages.text.distribution`.
+The stage runner first calls ``try_run_alternative``, which handles the stages whose result is only a number. It then
+calls ``run_special_shuffle``, and if that returns None, runs the default shuffle of ``map_specs`` and ``reduce_specs``.
+A word count of files uses the special shuffle, which is in :mod:`mrcore.stages.text.distribution`.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import Target, TaskKind, TaskResult
     from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
-    from mrcore.runtime.stages.left_parts import LeftPart
+    from mrcore.runtime.stages.left_parts import MaterializedPart
     from mrcore.runtime.stages.reduce_ranges import Reduced
     from mrcore.runtime.stages.runner import StageRunner
 
@@ -132,7 +132,7 @@ class TextTasks(StageTasks):
 
     # ---- reduce tasks
 
-    def reduce_specs(self, runs: Sequence[LeftPart]) -> list[TaskSpec]:
+    def reduce_specs(self, runs: Sequence[MaterializedPart]) -> list[TaskSpec]:
         partitions = self._count_partitions() if self.has_map_tasks else self.steps.sizing.partitions[self.index]
         # If a shared shuffle is partitioned by hash but this stage needs sorted keys, one task merges all partitions.
         merges_all = Exchange("range") == self.stage.exchange != self.graph.stages[self._mapping_stage].exchange
@@ -164,8 +164,8 @@ class TextTasks(StageTasks):
             return ShuffleWrite(self._count_partitions())
         if isinstance(stage.emit, Number):
             return NumberOnly()
-        if stage.left_columns is not None:
-            return PartWrite(columns=stage.left_columns, measures_text=decides_parts(self.graph, self.index))
+        if stage.materialized_columns is not None:
+            return PartWrite(columns=stage.materialized_columns, measures_text=decides_parts(self.graph, self.index))
         form = "records" if stage.lines is not None and stage.lines.format == "records" else "lines"
         if isinstance(self.reducer, Distinct) and stage.lines is not None and stage.lines.format == "text":
             form = "keys"
@@ -183,7 +183,7 @@ class TextTasks(StageTasks):
 
     # ---- other ways to run
 
-    def run_instead(self) -> int | None:
+    def try_run_alternative(self) -> int | None:
         """Computes a key count or a distinct-count estimate without a shuffle.
 
         Reuses the count of an earlier stage's map tasks, if there is one. Returns 1 (the number of parts), or None if

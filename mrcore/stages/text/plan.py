@@ -15,7 +15,7 @@ from mrcore.plan.physical.outputs import Number, Runs, Top
 from mrcore.plan.physical.partitions import (
     STREAM_RANGES,
     exchange_partitions,
-    kept_apart,
+    partitions_in_memory,
     parts_of,
     range_partitions,
 )
@@ -136,12 +136,12 @@ class TextReducer(StageKind, frozen=True):
         return self._options(graph.stages[0]) if len(graph.stages) == 1 else None
 
     def explain(self, graph: StageGraph, index: int, sources_max: int | None = None) -> StageText:
-        from mrcore.plan.physical.explain import fused_text, joined
+        from mrcore.plan.physical.explain import fused_text, join_operator_texts
 
         stage = graph.stages[index]
         reduce = None
         if stage.exchange is not None and not isinstance(stage.emit, Runs):
-            reduce = joined([stage.exchange.describe(), self.describe()])
+            reduce = join_operator_texts([stage.exchange.describe(), self.describe()])
         return fused_text(stage, sources_max, combiner=self._describe_combiner(), reduce=reduce)
 
     def dry_run(self, graph: StageGraph, index: int, sizing: Sizing) -> DryRun:
@@ -411,4 +411,4 @@ def _combiner_bytes(stage: Stage, partitions: int) -> int:
     """Returns the minimum memory of a map task's combiner and key extraction, in bytes."""
     from mrcore.engine.text.keys import expander_bytes
 
-    return combiner_least(kept_apart(stage, partitions)) + expander_bytes(text_of(stage).keys)
+    return combiner_least(partitions_in_memory(stage, partitions)) + expander_bytes(text_of(stage).keys)

@@ -167,11 +167,11 @@ class DeadLetters:
                 open(path, "ab").close()
         if os.path.isfile(previous_path := path_of_letters(state)):
             with writing(previous_path), open(previous_path, "r+b") as file:
-                self._remove_behind(file, epoch)
+                self._truncate_uncommitted(file, epoch)
         if previous_path != self.path:
             replace_file(os.path.join(state, _PATH), path or b"")
 
-    def _remove_behind(self, file: BinaryIO, epoch: int) -> None:
+    def _truncate_uncommitted(self, file: BinaryIO, epoch: int) -> None:
         """Truncates the trailing dead letters of epochs after ``epoch`` and of uncommitted refusals.
 
         The file is scanned backwards, block by block. Its last line may be incomplete.

@@ -33,7 +33,7 @@ def replaced_path(path: bytes) -> bytes | None:
     return path[: match.start()] + REPLACED + b"/" + match[1]
 
 
-def where_it_is(path: bytes, operation: Callable[[bytes], T]) -> T:
+def with_replaced_fallback(path: bytes, operation: Callable[[bytes], T]) -> T:
     """Returns ``operation(path)``, retrying under ``_replaced`` if a stream has moved the file or directory there.
 
     Args:

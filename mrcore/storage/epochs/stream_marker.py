@@ -36,7 +36,7 @@ class StreamMarker:
             except (FileNotFoundError, PermissionError, IsADirectoryError, InputError):
                 if flags & os.O_CREAT:
                     raise
-                raise _exists(folder) from None
+                raise _output_exists_error(folder) from None
             undo.callback(self.close)
             if not try_lock(self._fd):
                 raise OutputExistsError(f"another stream is writing there: {shown(folder)}: choose another directory")
@@ -44,7 +44,7 @@ class StreamMarker:
             stored_id = os.pread(self._fd, _ID_BYTES_MAX, 0)
             if stored_id != stream.encode():
                 if stored_id or self.names:
-                    raise _exists(folder)
+                    raise _output_exists_error(folder)
                 os.pwrite(self._fd, stream.encode(), 0)
                 if sync:
                     os.fsync(self._fd)
@@ -80,7 +80,7 @@ def _other_names(folder: bytes) -> list[bytes]:
     return [name for name in list_names(folder) if name not in (_NAME, _NAME + NEW)]
 
 
-def _exists(folder: bytes) -> OutputExistsError:
+def _output_exists_error(folder: bytes) -> OutputExistsError:
     """Returns the error for an output directory that belongs to a job or to another stream."""
     if is_job_running(folder):
         return OutputExistsError(f"a job is writing there: {shown(folder)}: choose another directory")

@@ -35,10 +35,10 @@ NEW = b".new"
 """The suffix of the temporary file that :func:`write_atomically` writes."""
 PRIVATE = 0o600
 
-ELSEWHERE = "choose another location with --tmp or -o"  # the remedy for a full disk
+OTHER_LOCATION_REMEDY = "choose another location with --tmp or -o"  # the remedy for a full disk
 NO_SPACE = "no space left"
 """The prefix of the error message for a full disk."""
-TOO_MANY = (errno.EMFILE, errno.ENFILE)
+TOO_MANY_FILES_ERRNOS = (errno.EMFILE, errno.ENFILE)
 _FULL = (errno.ENOSPC, errno.EDQUOT)
 _NO_DIRECTORY_SYNC = (errno.EINVAL, errno.EBADF, errno.ENOSYS, errno.EOPNOTSUPP)
 _NO_LINKS = (errno.EPERM, errno.EACCES, errno.ENOSYS, errno.EOPNOTSUPP, errno.EMLINK, errno.EXDEV)
@@ -91,8 +91,8 @@ def reading(path: bytes) -> Iterator[None]:
 
 def read_error(path: bytes, error: OSError) -> MrcoreError:
     """Returns the user-facing error for a failed read of ``path``."""
-    if error.errno in TOO_MANY:
-        return _too_many(path)
+    if error.errno in TOO_MANY_FILES_ERRNOS:
+        return _too_many_files_error(path)
     if error.errno == errno.ENOMEM:  # no address space is left for a mapping
         return BudgetError(f"out of memory: cannot read {shown(path)}: lower -j, or raise the limit (ulimit -v)")
     return local_fault(InputError(f"cannot read: {shown(path)}: {reason(error)}"))
@@ -109,17 +109,17 @@ def writing(path: bytes) -> Iterator[None]:
 
 def write_error(path: bytes, error: OSError) -> MrcoreError:
     """Returns the user-facing error for a failed write to ``path``."""
-    if error.errno in TOO_MANY:
-        return _too_many(path)
+    if error.errno in TOO_MANY_FILES_ERRNOS:
+        return _too_many_files_error(path)
     if error.errno == errno.EFBIG:
         remedy = "raise the limit on the size of files (ulimit -f), or use a file system that allows larger ones"
         return DiskFullError(f"file too large: {shown(path)}: {remedy}")
     if error.errno in _FULL:
-        return DiskFullError(f"{NO_SPACE}: {shown(path)}: free some space, or {ELSEWHERE}")
+        return DiskFullError(f"{NO_SPACE}: {shown(path)}: free some space, or {OTHER_LOCATION_REMEDY}")
     return OutputExistsError(f"cannot write: {shown(path)}: {reason(error)}")
 
 
-def _too_many(path: bytes) -> MrcoreError:
+def _too_many_files_error(path: bytes) -> MrcoreError:
     return MrcoreError(f"too many open files: {shown(path)}: raise the limit (ulimit -n), or lower -j")
 
 
@@ -238,7 +238,7 @@ def write_atomically(
     with contextlib.suppress(FileNotFoundError):
         os.unlink(temporary)
     try:
-        with open(open_apart(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
+        with open(open_above_stdio(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
             file.write(content)
             if sync:
                 file.flush()
@@ -252,14 +252,14 @@ def write_atomically(
         sync_directory(os.path.dirname(path) or b".")
 
 
-def open_apart(path: bytes | str, flags: int, mode: int = 0o666) -> int:
+def open_above_stdio(path: bytes | str, flags: int, mode: int = 0o666) -> int:
     """Opens a file with a descriptor above 2, even if a user's function has closed the standard ones.
 
     Otherwise printed text would go into the file, or a program would read it as its input. This function can be the
     ``opener`` of ``open``.
     """
     fd = os.open(path, flags | os.O_CLOEXEC, mode)
-    return fd if fd > 2 else _moved(fd)
+    return fd if fd > 2 else _move_above_stdio(fd)
 
 
 def is_file_locked(path: bytes) -> bool:
@@ -271,9 +271,9 @@ def is_file_locked(path: bytes) -> bool:
     from mrcore.storage.filesystem.locks import is_held
 
     try:
-        fd = open_apart(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
+        fd = open_above_stdio(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
     except OSError as error:
-        if error.errno in TOO_MANY:
+        if error.errno in TOO_MANY_FILES_ERRNOS:
             raise
         return False
     with closing_fd(fd):
@@ -289,7 +289,7 @@ def open_standard() -> None:
             os.set_inheritable(os.open(os.devnull, os.O_RDWR), True)  # open() takes the lowest descriptor that is free
 
 
-def _moved(fd: int) -> int:
+def _move_above_stdio(fd: int) -> int:
     """Moves a descriptor above 2 and returns its new number. Closed standard descriptors become /dev/null."""
     import fcntl
 
@@ -310,7 +310,7 @@ def return_to(directory: int) -> None:
         os.fchdir(directory)
 
 
-def absolute_place(entry: str) -> str:
+def absolute_import_path(entry: str) -> str:
     """Returns a ``sys.path`` entry as an absolute path, or unchanged if the current directory was deleted."""
     try:
         return os.path.abspath(entry)

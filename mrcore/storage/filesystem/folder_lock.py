@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 TURN = b".turn"
-PATIENCE_S = 60.0
+MUTEX_TIMEOUT_S = 60.0
 """How long to wait for a directory's mutex. A process holds it for only a few syncs, unless it was suspended."""
 
 
@@ -42,7 +42,7 @@ def lock_folder(folder: bytes) -> int | None:
 
 
 @contextlib.contextmanager
-def taking_turn(folder: bytes) -> Iterator[None]:
+def directory_mutex(folder: bytes) -> Iterator[None]:
     """Runs the body under a per-directory mutex that excludes other processes and threads.
 
     The mutex is independent of the lock of :func:`lock_folder`.
@@ -51,14 +51,14 @@ def taking_turn(folder: bytes) -> Iterator[None]:
         OutputExistsError: the directory cannot be locked, or the wait for the mutex timed out.
     """
     with writing(folder):
-        fd = _take_turn(folder)
+        fd = _acquire_mutex(folder)
     try:
         yield
     finally:
         release_lock(fd)
 
 
-def _take_turn(folder: bytes) -> int:
+def _acquire_mutex(folder: bytes) -> int:
     """Locks a directory and returns the descriptor that holds the lock.
 
     Where directory locks are unsupported or invisible to other machines, a file in the directory is locked instead.
@@ -77,7 +77,7 @@ def _wait_for_lock(folder: bytes, fd: int) -> int:
     """Polls until it has locked ``fd``, and returns it. On a timeout, closes it and raises OutputExistsError."""
     with contextlib.ExitStack() as undo:
         undo.callback(os.close, fd)
-        deadline_s = time.monotonic() + PATIENCE_S
+        deadline_s = time.monotonic() + MUTEX_TIMEOUT_S
         while not try_lock(fd):
             if time.monotonic() > deadline_s:
                 raise OutputExistsError(f"locked by another process: {shown(folder)}: stop or resume that process")

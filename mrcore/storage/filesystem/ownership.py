@@ -35,7 +35,7 @@ def open_own_file(path: bytes, flags: int = os.O_RDONLY, *, dir_fd: int | None =
         PermissionError: the file is not trusted; the message gives the reason.
         OSError: as for ``os.open``.
     """
-    fd = _opened(path, flags, dir_fd, mode)
+    fd = _open_no_follow(path, flags, dir_fd, mode)
     try:
         status = os.fstat(fd)
         if stat.S_ISDIR(status.st_mode):
@@ -43,7 +43,7 @@ def open_own_file(path: bytes, flags: int = os.O_RDONLY, *, dir_fd: int | None =
         problem = "" if stat.S_ISREG(status.st_mode) else "it is not a regular file"
         if not problem and status.st_nlink > 1 and flags & os.O_ACCMODE != os.O_RDONLY:
             problem = f"it has {status.st_nlink} hard links"
-        _refuse(problem or why_not_own(status, os.path.dirname(path) or b".", dir_fd))
+        _raise_if_untrusted(problem or why_not_own(status, os.path.dirname(path) or b".", dir_fd))
     except BaseException:
         os.close(fd)
         raise
@@ -57,7 +57,7 @@ def open_plain_file(path: str | bytes, flags: int = os.O_RDONLY) -> int:
         PermissionError: the path is not a regular file.
         OSError: as for ``os.open``.
     """
-    fd = _opened(os.fsencode(path), flags, None)
+    fd = _open_no_follow(os.fsencode(path), flags, None)
     if stat.S_ISREG(os.fstat(fd).st_mode):
         return fd
     os.close(fd)
@@ -73,9 +73,9 @@ def open_own_folder(path: bytes, *, dir_fd: int | None = None) -> int:
         PermissionError: the directory is not trusted; the message gives the reason.
         OSError: as for ``os.open``.
     """
-    fd = _opened(path, os.O_RDONLY | os.O_DIRECTORY, dir_fd)
+    fd = _open_no_follow(path, os.O_RDONLY | os.O_DIRECTORY, dir_fd)
     try:
-        _refuse(why_not_own(os.fstat(fd), b".", fd))
+        _raise_if_untrusted(why_not_own(os.fstat(fd), b".", fd))
     except BaseException:
         os.close(fd)
         raise
@@ -93,7 +93,7 @@ def why_not_own(status: os.stat_result, folder: bytes, dir_fd: int | None = None
     Args:
         folder: the file's directory, relative to ``dir_fd`` if that is given. It is used only if the user IDs differ.
     """
-    if status.st_uid == os.geteuid() or status.st_uid == _shown_owner(folder, dir_fd):
+    if status.st_uid == os.geteuid() or status.st_uid == _owner_of_new_file(folder, dir_fd):
         return ""
     return f"it belongs to user {status.st_uid}"
 
@@ -106,25 +106,25 @@ def others_may_write(status: os.stat_result, fd: int) -> bool:
     """
     if status.st_mode & stat.S_IWOTH:
         return True
-    return bool(status.st_mode & stat.S_IWGRP) and not _is_alone(status.st_gid, fd)
+    return bool(status.st_mode & stat.S_IWGRP) and not _is_private_group(status.st_gid, fd)
 
 
-def _opened(path: bytes, flags: int, dir_fd: int | None, mode: int = 0o600) -> int:
+def _open_no_follow(path: bytes, flags: int, dir_fd: int | None, mode: int = 0o600) -> int:
     """Opens a path without blocking and returns its descriptor. Raises PermissionError for a symlink."""
     try:
         return os.open(path, flags | _SAFE, mode, dir_fd=dir_fd)
     except OSError as error:
         if error.errno in _LINK_ERRORS:
-            _refuse("it is a link" if stat.S_ISLNK(os.lstat(path, dir_fd=dir_fd).st_mode) else "")
+            _raise_if_untrusted("it is a link" if stat.S_ISLNK(os.lstat(path, dir_fd=dir_fd).st_mode) else "")
         raise
 
 
-def _refuse(problem: str) -> None:
+def _raise_if_untrusted(problem: str) -> None:
     if problem:
         raise PermissionError(errno.EPERM, f"untrusted file: {problem}")
 
 
-def _shown_owner(folder: bytes, dir_fd: int | None) -> int:
+def _owner_of_new_file(folder: bytes, dir_fd: int | None) -> int:
     """Creates a probe file in a directory and returns its reported owner, or -1 if it cannot be created."""
     name = os.path.join(folder, b".mrcore-owner-" + os.urandom(8).hex().encode())
     try:
@@ -139,7 +139,7 @@ def _shown_owner(folder: bytes, dir_fd: int | None) -> int:
             os.unlink(name, dir_fd=dir_fd)
 
 
-def _is_alone(gid: int, fd: int) -> bool:
+def _is_private_group(gid: int, fd: int) -> bool:
     """Returns whether the current user is the only member of a group, and the file has no access control list."""
     import grp
     import pwd

@@ -44,7 +44,7 @@ def write_sealed(path: bytes, data: bytes) -> None:
 def seal(data: bytes) -> bytes:
     """Returns the content of a sealed file: a header with the length and checksum, followed by ``data``."""
     header = _NUMBERS.pack(_MAGIC, VERSION, len(data))
-    return header + _CHECK.pack(_check_of(header, data)) + data
+    return header + _CHECK.pack(_checksum(header, data)) + data
 
 
 def read_sealed(path: bytes, *, own: bool = True) -> bytes | None:
@@ -70,7 +70,7 @@ def read_sealed(path: bytes, *, own: bool = True) -> bytes | None:
                 problem = f"it has {size} bytes after its header, expected {length}"
                 raise _corrupt(path, HEAD_SIZE + min(size, length), problem)
             data = file.read(length + 1)
-    if len(data) != length or _CHECK.unpack_from(head, _NUMBERS.size)[0] != _check_of(head[: _NUMBERS.size], data):
+    if len(data) != length or _CHECK.unpack_from(head, _NUMBERS.size)[0] != _checksum(head[: _NUMBERS.size], data):
         raise _corrupt(path, _NUMBERS.size, "its bytes fail their checksum")
     return data
 
@@ -90,7 +90,7 @@ def _read_head(path: bytes, head: bytes) -> int:
     return int(length)
 
 
-def _check_of(header: bytes, data: bytes) -> int:
+def _checksum(header: bytes, data: bytes) -> int:
     hasher = xxh3_64(header)
     hasher.update(data)
     return hasher.intdigest()

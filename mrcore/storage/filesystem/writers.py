@@ -22,8 +22,8 @@ def being_written(paths: Iterable[bytes]) -> set[bytes]:
     paths_by_real_path = {os.path.realpath(path): path for path in paths}
     written_by_others = set[bytes]()
     written_by_self = set[bytes]()
-    for pid in _names(b"/proc") if paths_by_real_path else ():
-        for fd in _names(b"/proc/%s/fd" % pid) if pid.isdigit() else ():
+    for pid in _list_or_empty(b"/proc") if paths_by_real_path else ():
+        for fd in _list_or_empty(b"/proc/%s/fd" % pid) if pid.isdigit() else ():
             with contextlib.suppress(OSError):  # the descriptor was closed meanwhile
                 path = paths_by_real_path.get(os.readlink(b"/proc/%s/fd/%s" % (pid, fd)))
                 if path is not None and _is_writer(pid, fd):
@@ -31,7 +31,7 @@ def being_written(paths: Iterable[bytes]) -> set[bytes]:
     return written_by_others - written_by_self
 
 
-def _names(folder: bytes) -> list[bytes]:
+def _list_or_empty(folder: bytes) -> list[bytes]:
     try:
         return os.listdir(folder)
     except OSError:  # the process has ended, or is another user's

@@ -116,8 +116,8 @@ class BlobStore:
         self._sizes: dict[str, int] = {}  # least recently used first
         self._pins: dict[str, set[str]] = {}  # by owner
         self._unwritten: dict[str, bytes] = {}  # memory-only blobs, oldest first
-        self._written = 0  # makes temporary file names unique
-        self._arrived = 0  # bytes received so far for incomplete blobs
+        self._writes_started = 0  # makes temporary file names unique
+        self._incomplete_bytes = 0  # bytes received so far for incomplete blobs
         existing_blobs = []
         for entry in os.scandir(os.fsdecode(folder)):
             if _PART in entry.name:  # left by a process that died
@@ -129,7 +129,7 @@ class BlobStore:
                 else:
                     os.unlink(entry.path)
         self._sizes = {name: size for _, name, size in sorted(existing_blobs)}
-        self.give(-self.held)
+        self.release_budget(-self.held)
 
     @property
     def held(self) -> int:
@@ -140,7 +140,7 @@ class BlobStore:
         """Whether a blob of this size is made durable."""
         return not self._is_cache or size > UNSYNCED_BYTES_MAX
 
-    def give(self, size: int) -> None:
+    def release_budget(self, size: int) -> None:
         """Releases ``size`` bytes of the disk budget, if there is one. A negative size reserves bytes."""
         if self._budget is not None:
             self._budget.give(size)
@@ -203,7 +203,7 @@ class BlobStore:
                 with contextlib.suppress(OSError):  # on failure, the blob stays until it is evicted
                     if read_piece(self._path(name), 0, len(PRIVATE)) == PRIVATE and name not in self.pinned:
                         os.unlink(self._path(name))
-                        self.give(self._sizes.pop(name))
+                        self.release_budget(self._sizes.pop(name))
 
     @property
     def pinned(self) -> set[str]:
@@ -223,14 +223,14 @@ class BlobStore:
                     f"invalid blob: its name is malformed or its size is negative: name {name!r:.100}, size {size} "
                     "bytes"
                 )
-            self._make_room(size)
-            self._take(size)
-            self._written += 1
-            self.give(self._sizes.pop(name, 0))
+            self._evict_to_fit(size)
+            self._reserve_budget(size)
+            self._writes_started += 1
+            self.release_budget(self._sizes.pop(name, 0))
             try:
-                return BlobWriter(self, name, size, self._path(f"{name}{_PART}{self._written}"))
+                return BlobWriter(self, name, size, self._path(f"{name}{_PART}{self._writes_started}"))
             except BaseException:
-                self.give(size)
+                self.release_budget(size)
                 raise
 
     def put(self, name: str, data: bytes) -> None:
@@ -239,7 +239,7 @@ class BlobStore:
             with self.begin(name, len(data)) as writer:
                 writer.write(data)
 
-    def arrive(self, size: int) -> None:
+    def count_incomplete_bytes(self, size: int) -> None:
         """Adds ``size``, which may be negative, to the bytes of incomplete blobs. Only for :class:`BlobWriter`.
 
         Raises:
@@ -247,8 +247,8 @@ class BlobStore:
         """
         with self._lock:
             if size > 0:
-                self._make_room(size)
-            self._arrived += size
+                self._evict_to_fit(size)
+            self._incomplete_bytes += size
 
     def add(self, name: str, size: int, path: bytes) -> None:
         """Moves a complete blob from its temporary path into the store. Only for :class:`BlobWriter`."""
@@ -259,9 +259,9 @@ class BlobStore:
                     sync_directory(self._folder)
             self._sizes[name] = size
 
-    def _make_room(self, size: int) -> None:
+    def _evict_to_fit(self, size: int) -> None:
         """Evicts blobs until ``size`` more bytes fit within the limit, or raises BudgetError."""
-        while self.held + self._arrived + size > self._limit:
+        while self.held + self._incomplete_bytes + size > self._limit:
             if not self._remove_oldest():
                 usage = f"running jobs use {self.held:,} of {self._limit:,} bytes in {shown(self._folder)}"
                 remedy = "run fewer jobs at a time, or send less data with the job"
@@ -273,11 +273,11 @@ class BlobStore:
         name = next((name for name in self._sizes if name not in pinned), None)
         if name is None:
             return False
-        self.give(self._sizes.pop(name))
+        self.release_budget(self._sizes.pop(name))
         os.unlink(self._path(name))
         return True
 
-    def _take(self, size: int) -> None:
+    def _reserve_budget(self, size: int) -> None:
         """Reserves exactly ``size`` bytes of the disk budget, evicting unpinned blobs as needed."""
         while self._budget is not None:
             try:
@@ -317,10 +317,10 @@ class BlobWriter:
             CorruptionError: the data exceeds the blob's declared size.
             BudgetError, DiskFullError: there is not enough space.
         """
-        self._store.arrive(len(data))
+        self._store.count_incomplete_bytes(len(data))
         self.written += len(data)
         if self.written > self.size:
-            raise self._wrong()
+            raise self._mismatch_error()
         self._digest.update(data)
         with writing(self._path):
             self._file.write(data)
@@ -332,26 +332,26 @@ class BlobWriter:
             CorruptionError: the data does not match the blob's size or hash.
         """
         if self.written != self.size or self._digest.hexdigest() != self.name:
-            raise self._wrong()
+            raise self._mismatch_error()
         with writing(self._path):
             self._file.flush()
             if self._store.is_synced(self.size):
                 os.fsync(self._file.fileno())
         self._store.add(self.name, self.size, self._path)
 
-    def leave(self) -> None:
+    def clean_up(self) -> None:
         """Closes the temporary file, and removes it unless it was added to the store."""
         received_bytes = self.written
         self.written = 0
-        self._store.arrive(-received_bytes)
+        self._store.count_incomplete_bytes(-received_bytes)
         # close() retries a flush that failed on a full disk, which was already reported.
         with contextlib.suppress(OSError):
             self._file.close()
         with contextlib.suppress(FileNotFoundError):
             os.unlink(self._path)
-            self._store.give(self.size)
+            self._store.release_budget(self.size)
 
-    def _wrong(self) -> CorruptionError:
+    def _mismatch_error(self) -> CorruptionError:
         return CorruptionError(f"received data does not match blob {self.name}, {self.size:,} bytes: send it again")
 
     def __enter__(self) -> BlobWriter:
@@ -362,4 +362,4 @@ class BlobWriter:
             if error[0] is None:
                 self.finish()
         finally:
-            self.leave()
+            self.clean_up()

@@ -19,8 +19,8 @@ from xxhash import xxh3_64
 from mrcore.base.tuples import NamedTuple
 from mrcore.errors import InputError, shown
 from mrcore.resources import address_space_limit
-from mrcore.storage.epochs.replaced import replaced_path, where_it_is
-from mrcore.storage.filesystem.files import open_apart, read_error, read_fully, reading
+from mrcore.storage.epochs.replaced import replaced_path, with_replaced_fallback
+from mrcore.storage.filesystem.files import open_above_stdio, read_error, read_fully, reading
 from mrcore.storage.filesystem.mapping import NoMappingError, map_read_only
 from mrcore.storage.inputs import standard_input
 from mrcore.storage.inputs.remote_files import (
@@ -55,7 +55,7 @@ _SAMPLES = 16
 
 def shown_name(path: bytes) -> bytes:
     """Returns the name of an input in a result: a redirected standard input is still ``-``."""
-    return STDIN if path == standard_input.name_for_all() else path
+    return STDIN if path == standard_input.proc_path() else path
 
 
 def show_input(path: bytes) -> str:
@@ -78,7 +78,7 @@ class FileState(NamedTuple):
     size: int
     mtime_ns: int  # or GROWS
 
-    def is_kept(self, status: os.stat_result) -> bool:
+    def is_unchanged_or_longer(self, status: os.stat_result) -> bool:
         """Returns whether ``status`` describes the same file, either unchanged or longer.
 
         Only a checksum can show whether a longer file has the same prefix: see :mod:`mrcore.formats.discovery.growing`.
@@ -126,12 +126,16 @@ def _open(path: bytes, state: FileState | None) -> int:
     """
     fd = -1
     try:
-        current_path = _name_now(path, state) if state is not None and state.mtime_ns == GROWS else path
-        fd = os.dup(standard_input.descriptor()) if path == STDIN else where_it_is(current_path, _open_to_read)
+        current_path = _find_rotated_path(path, state) if state is not None and state.mtime_ns == GROWS else path
+        fd = (
+            os.dup(standard_input.descriptor())
+            if path == STDIN
+            else with_replaced_fallback(current_path, _open_to_read)
+        )
         status = os.fstat(fd)
         if stat.S_ISDIR(status.st_mode):
             raise IsADirectoryError(21, "is a directory")
-        if state is not None and not state.is_kept(status):
+        if state is not None and not state.is_unchanged_or_longer(status):
             raise changed(path, state)
     except BaseException as error:  # an attempt may be interrupted anywhere
         if fd >= 0:
@@ -148,7 +152,7 @@ def _open(path: bytes, state: FileState | None) -> int:
     return fd
 
 
-def _name_now(path: bytes, state: FileState) -> bytes:
+def _find_rotated_path(path: bytes, state: FileState) -> bytes:
     """Returns the current path of a log that may have been renamed within its directory since planning."""
     with contextlib.suppress(FileNotFoundError):
         if os.stat(path).st_ino == state.inode:
@@ -158,7 +162,7 @@ def _name_now(path: bytes, state: FileState) -> bytes:
 
 
 def _open_to_read(path: bytes) -> int:
-    return open_apart(path, os.O_RDONLY)
+    return open_above_stdio(path, os.O_RDONLY)
 
 
 @contextlib.contextmanager
@@ -187,7 +191,7 @@ def open_input(path: bytes, state: FileState | None = None) -> Iterator[int]:
     fd = _open(path, state)
     try:
         yield fd
-        if state is not None and not state.is_kept(os.fstat(fd)):
+        if state is not None and not state.is_unchanged_or_longer(os.fstat(fd)):
             raise changed(path, state)
     finally:
         os.close(fd)
@@ -236,7 +240,7 @@ def open_bytes(
             check_head(path, head)
         yield data
         status = os.fstat(fd)
-        if status.st_size < size if state is None else not state.is_kept(status):
+        if status.st_size < size if state is None else not state.is_unchanged_or_longer(status):
             raise changed(path, state)  # the last page of a shorter file reads as zeros after its end, without a fault
     finally:
         if isinstance(data, mmap.mmap):
@@ -259,7 +263,7 @@ def read_unchanged(path: bytes, size: int, state: FileState | None) -> bytes | N
         fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         try:
             data = os.pread(fd, size, 0)
-            return data if len(data) == size and state.is_kept(os.fstat(fd)) else None
+            return data if len(data) == size and state.is_unchanged_or_longer(os.fstat(fd)) else None
         finally:
             os.close(fd)
     except OSError:

@@ -20,16 +20,16 @@ import re
 from typing import Protocol, TypeAlias
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.base.urls import OBJECT, StoredObject, is_url, refuse_folded
+from mrcore.base.urls import OBJECT, StoredObject, is_url, refuse_collapsed_url
 from mrcore.errors import InputError, shown, suppress_unless_outage
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-_GIVEN = rb"(?s)([A-Za-z0-9][A-Za-z0-9._-]*):(/(?!/).*)"  # with two slashes, it is a URL
+_HOST_PATH_PATTERN = rb"(?s)([A-Za-z0-9][A-Za-z0-9._-]*):(/(?!/).*)"  # with two slashes, it is a URL
 _DATASET = rb"(?s)cluster:((?!/).*)"  # also matches invalid names, so that they get a specific error
-_PARTIAL = rb"[A-Za-z0-9][A-Za-z0-9._-]*:[^/]"
+_RELATIVE_HOST_PATH_PATTERN = rb"[A-Za-z0-9][A-Za-z0-9._-]*:[^/]"
 CLUSTER = "cluster"
 """The pseudo host name in ``cluster:NAME``."""
 _REFERENCE = b"\0"  # the prefix of an encoded reference, which no real path can have
@@ -112,21 +112,21 @@ Finder: TypeAlias = "Callable[[str, bytes, bool], list[FoundFile]]"
 """Lists the files that match a path on a host. The last argument is true if they will not be decompressed."""
 
 _finders: list[Finder] = []  # one at most
-_makers: list[Callable[[RemoteFile, bytes], RemoteReader]] = []  # one at most
-_found: dict[bytes, RemoteFile] = {}  # by the path that the user sees
+_reader_factories: list[Callable[[RemoteFile, bytes], RemoteReader]] = []  # one at most
+_listed_files: dict[bytes, RemoteFile] = {}  # by the path that the user sees
 _objects: dict[bytes, StoredObject] = {}  # by URL, from the latest listing
 _open: dict[int, RemoteReader] = {}  # by descriptor
 _virtual: dict[int, Callable[[memoryview, int], int]] = {}  # the read functions of virtual files, by descriptor
 
 
-def host_and_place(path: bytes) -> tuple[str, bytes] | None:
+def split_host_path(path: bytes) -> tuple[str, bytes] | None:
     """Splits ``HOST:PATH`` into host and path. Returns None if the text has another form or exists as a local path.
 
     For ``cluster:NAME`` and ``cluster:NAME/PART``, the returned path has no leading slash.
     """
     if (dataset := dataset_of(path)) is not None:
         return CLUSTER, dataset
-    match = re.fullmatch(_GIVEN, path) if b":" in path else None  # so that most programs compile no pattern
+    match = re.fullmatch(_HOST_PATH_PATTERN, path) if b":" in path else None  # so that most programs compile no pattern
     return None if match is None or os.path.lexists(path) else (match[1].decode(), match[2])
 
 
@@ -136,13 +136,13 @@ def dataset_of(path: bytes) -> bytes | None:
     return None if match is None or os.path.lexists(path) else match[1]
 
 
-def check_whole(path: bytes) -> None:
+def reject_relative_host_path(path: bytes) -> None:
     """Rejects ``HOST:PATH`` with a relative path, because a worker does not share the user's current directory.
 
     Raises:
         InputError: the path has this form and does not exist locally.
     """
-    if _finders and re.match(_PARTIAL, path) and not os.path.lexists(path):
+    if _finders and re.match(_RELATIVE_HOST_PATH_PATTERN, path) and not os.path.lexists(path):
         remedy = f"give the absolute path of a file on a worker, as in {shown(path.partition(b':')[0])}:/var/log"
         raise InputError(f"cannot read: {shown(path)}: no such file or directory: {remedy}")
 
@@ -154,7 +154,7 @@ def has_finder() -> bool:
 
 def set_reader(factory: Callable[[RemoteFile, bytes], RemoteReader]) -> None:
     """Registers the function that creates readers of remote files. It receives a file, and its path for messages."""
-    _makers[:] = [factory]
+    _reader_factories[:] = [factory]
 
 
 def set_finder(finder: Finder) -> None:
@@ -162,14 +162,14 @@ def set_finder(finder: Finder) -> None:
     _finders[:] = [finder]
 
 
-def look_there(host: str, remote_path: bytes, *, is_raw: bool) -> list[tuple[bytes, FoundFile]]:
+def list_remote_files(host: str, remote_path: bytes, *, is_raw: bool) -> list[tuple[bytes, FoundFile]]:
     """Lists and registers the files that match a path on a host, and returns each with its name ``HOST:PATH``.
 
     Raises:
         InputError: no file matches, or no cluster is configured.
     """
     if not _finders:
-        refuse_folded(f"{host}:{os.fsdecode(remote_path)}")
+        refuse_collapsed_url(f"{host}:{os.fsdecode(remote_path)}")
         raise InputError(
             f"no such file, and no cluster is configured to look for it on host {host}: "
             f"{shown(b'%s:%s' % (host.encode(), remote_path))}: add --executor cluster, or set MRCORE_COORDINATOR"
@@ -177,7 +177,7 @@ def look_there(host: str, remote_path: bytes, *, is_raw: bool) -> list[tuple[byt
     listing = [
         (b"%s:%s" % (host.encode(), entry.file.place), entry) for entry in _finders[-1](host, remote_path, is_raw)
     ]
-    _found.update((path, entry.file) for path, entry in listing)
+    _listed_files.update((path, entry.file) for path, entry in listing)
     return listing
 
 
@@ -202,7 +202,7 @@ def is_object(reference: bytes) -> bool:
 
 def is_remote(path: bytes) -> bool:
     """Returns whether a path refers to an object in a store or to a file on another machine."""
-    return path.startswith(_REFERENCE) or path in _objects or path in _found
+    return path.startswith(_REFERENCE) or path in _objects or path in _listed_files
 
 
 def expect_samples(samples: Iterable[tuple[bytes, int, int]]) -> contextlib.AbstractContextManager[None]:
@@ -223,14 +223,14 @@ def expect_samples(samples: Iterable[tuple[bytes, int, int]]) -> contextlib.Abst
     ):
         return contextlib.nullcontext()
     from mrcore.storage.stores.object_reader import is_cached
-    from mrcore.storage.stores.read_ahead import SAMPLES_BYTES, expecting
+    from mrcore.storage.stores.read_ahead import SAMPLES_BYTES, prefetching
 
-    return expecting(
+    return prefetching(
         [[object_range] for object_range in ranges if not is_cached(*object_range)], SAMPLES_BYTES, keeps=True
     )
 
 
-def is_beside_output(path: bytes) -> bool:
+def sidecar_file_exists(path: bytes) -> bool:
     """Returns whether a file like ``_manifest.json`` exists. An object is also registered for opening by URL."""
     if not is_url(path):
         return os.path.isfile(path)
@@ -256,7 +256,7 @@ def local_copy(path: bytes, *, must_exist: bool = False) -> contextlib.AbstractC
 def find_remote(path: bytes) -> RemoteFile | None:
     """Returns the file on another machine that a path refers to, or None for other paths."""
     if not path.startswith(_REFERENCE) or path.startswith(OBJECT):
-        return _found.get(path)
+        return _listed_files.get(path)
     import msgspec
 
     return msgspec.msgpack.decode(path[len(_REFERENCE) :], type=RemoteFile)
@@ -300,7 +300,7 @@ def _reader_of(path: bytes, file: RemoteFile | StoredObject) -> RemoteReader:
         from mrcore.storage.stores.object_reader import ObjectReader
 
         return ObjectReader(file)
-    return _makers[0](file, b"%s:%s" % (file.host.encode(), file.place) if path[:1] == _REFERENCE else path)
+    return _reader_factories[0](file, b"%s:%s" % (file.host.encode(), file.place) if path[:1] == _REFERENCE else path)
 
 
 def check_remote(path: bytes, file: RemoteFile) -> None:

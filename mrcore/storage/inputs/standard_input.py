@@ -15,19 +15,19 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-_aside = 0
-_is_watched = False
+_stdin_fd = 0
+_has_fork_handler = False
 _consumed: tuple[int, int, int] | None = None  # the file's device and inode, and the offset set by consume()
 
 
 def descriptor() -> int:
     """Returns the descriptor from which to read standard input."""
-    return _aside
+    return _stdin_fd
 
 
-def name_for_all() -> bytes:
+def proc_path() -> bytes:
     """Returns a path by which any process can open standard input, if it is a file."""
-    return b"/proc/%d/fd/%d" % (os.getpid(), _aside)
+    return b"/proc/%d/fd/%d" % (os.getpid(), _stdin_fd)
 
 
 def is_named(path: bytes) -> bool:
@@ -51,13 +51,13 @@ def consume(size: int | None = None) -> None:
         size: the number of bytes read from the start of the file. None moves the offset to the end.
     """
     global _consumed
-    status = os.fstat(_aside)
+    status = os.fstat(_stdin_fd)
     if not stat.S_ISREG(status.st_mode):
         return
     if size is None:
-        os.lseek(_aside, 0, os.SEEK_END)
+        os.lseek(_stdin_fd, 0, os.SEEK_END)
     else:
-        _consumed = status.st_dev, status.st_ino, os.lseek(_aside, size, os.SEEK_SET)
+        _consumed = status.st_dev, status.st_ino, os.lseek(_stdin_fd, size, os.SEEK_SET)
 
 
 def is_whole_file() -> bool:
@@ -65,10 +65,10 @@ def is_whole_file() -> bool:
 
     An offset set by :func:`consume` does not count, so each job of a program may read the whole file.
     """
-    status = os.fstat(_aside)
+    status = os.fstat(_stdin_fd)
     if not stat.S_ISREG(status.st_mode):
         return False
-    offset = os.lseek(_aside, 0, os.SEEK_CUR)
+    offset = os.lseek(_stdin_fd, 0, os.SEEK_CUR)
     return offset == 0 or (status.st_dev, status.st_ino, offset) == _consumed
 
 
@@ -78,32 +78,32 @@ def put_aside() -> None:
     Raises:
         OSError: standard input is closed, or no descriptor is left.
     """
-    global _aside, _is_watched
-    if _aside:
+    global _stdin_fd, _has_fork_handler
+    if _stdin_fd:
         return
     import fcntl
 
     stream = fcntl.fcntl(0, fcntl.F_DUPFD_CLOEXEC, 3)
-    _read_nothing(0, inheritable=True)
-    _aside = stream
-    if not _is_watched:
-        os.register_at_fork(after_in_child=_forget)
-        _is_watched = True
+    _redirect_to_devnull(0, inheritable=True)
+    _stdin_fd = stream
+    if not _has_fork_handler:
+        os.register_at_fork(after_in_child=_detach_after_fork)
+        _has_fork_handler = True
 
 
 def put_back() -> None:
     """Moves standard input back to descriptor 0, if it was put aside."""
-    global _aside
-    if _aside:
-        os.dup2(_aside, 0)
-        os.close(_aside)
-        _aside = 0
+    global _stdin_fd
+    if _stdin_fd:
+        os.dup2(_stdin_fd, 0)
+        os.close(_stdin_fd)
+        _stdin_fd = 0
 
 
 @contextlib.contextmanager
-def kept_apart() -> Iterator[None]:
+def stdin_hidden() -> Iterator[None]:
     """Moves standard input away from descriptor 0 while the body runs, unless it was already moved."""
-    if _aside:
+    if _stdin_fd:
         yield
         return
     put_aside()
@@ -113,13 +113,13 @@ def kept_apart() -> Iterator[None]:
         put_back()
 
 
-def _forget() -> None:
+def _detach_after_fork() -> None:
     """Replaces standard input with /dev/null in a forked child, which could otherwise read it or keep its pipe open."""
-    if _aside:
-        _read_nothing(_aside, inheritable=False)
+    if _stdin_fd:
+        _redirect_to_devnull(_stdin_fd, inheritable=False)
 
 
-def _read_nothing(fd: int, *, inheritable: bool) -> None:
+def _redirect_to_devnull(fd: int, *, inheritable: bool) -> None:
     null_fd = os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
     if null_fd != fd:
         os.dup2(null_fd, fd, inheritable)

@@ -11,7 +11,7 @@ import os
 
 from mrcore.errors import InputError, shown
 from mrcore.kernels.system.process import memfd_create
-from mrcore.storage.filesystem.files import open_apart, reading
+from mrcore.storage.filesystem.files import open_above_stdio, reading
 from mrcore.storage.inputs import standard_input
 from mrcore.storage.inputs.mapped import STDIN
 
@@ -31,9 +31,9 @@ class Stream:
         self.head = b""
         self.is_whole = False
         with reading(path):
-            self._fd = os.dup(standard_input.descriptor()) if path == STDIN else open_apart(path, os.O_RDONLY)
+            self._fd = os.dup(standard_input.descriptor()) if path == STDIN else open_above_stdio(path, os.O_RDONLY)
 
-    def look(self, min_bytes: int, *, line: bool = True) -> None:
+    def fill_head(self, min_bytes: int, *, line: bool = True) -> None:
         """Reads until ``head`` has ``min_bytes`` bytes and, if ``line`` is set, a newline, or until the input ends."""
         pieces = [self.head]
         size = len(self.head)
@@ -69,7 +69,7 @@ class Stream:
         os.close(self._fd)
 
 
-_held: dict[bytes, Stream | None] = {}  # None: a job has taken it
+_open_pipes: dict[bytes, Stream | None] = {}  # None: a job has taken it
 
 
 def memory_file() -> io.FileIO:
@@ -77,51 +77,51 @@ def memory_file() -> io.FileIO:
     return io.FileIO(memfd_create("head"), "r+b")
 
 
-def look(path: bytes, min_bytes: int, *, line: bool = True) -> Stream:
-    """Opens a pipe if needed, and returns it with ``min_bytes`` bytes buffered; see :meth:`Stream.look`.
+def peek_pipe(path: bytes, min_bytes: int, *, line: bool = True) -> Stream:
+    """Opens a pipe if needed, and returns it with ``min_bytes`` bytes buffered; see :meth:`Stream.fill_head`.
 
     Raises:
         InputError: the pipe cannot be read, or it is standard input and a job has already consumed it.
     """
-    stream = _held.get(path)
+    stream = _open_pipes.get(path)
     if stream is None:
-        if path == STDIN and path in _held:
-            raise read_before(path)
+        if path == STDIN and path in _open_pipes:
+            raise already_read_error(path)
         # A consumed named pipe is opened again, because it may have a new writer.
         stream = Stream(path)
-        _held[path] = stream
-    stream.look(min_bytes, line=line)
+        _open_pipes[path] = stream
+    stream.fill_head(min_bytes, line=line)
     return stream
 
 
-def looked_at(path: bytes, min_bytes: int = 0) -> Stream:
+def get_or_peek_pipe(path: bytes, min_bytes: int = 0) -> Stream:
     """Returns the open pipe for a path. On first use, opens it and buffers ``min_bytes`` bytes.
 
     Raises:
         InputError: a job has already taken the pipe.
     """
-    if path not in _held:
-        return look(path, min_bytes, line=False)
-    stream = _held[path]
+    if path not in _open_pipes:
+        return peek_pipe(path, min_bytes, line=False)
+    stream = _open_pipes[path]
     if stream is None:
-        raise read_before(path)
+        raise already_read_error(path)
     return stream
 
 
 def first_bytes(path: bytes, size: int) -> bytes:
     """Returns up to ``size`` buffered bytes of a pipe, or empty bytes if a job has taken it."""
-    stream = _held.get(path)
+    stream = _open_pipes.get(path)
     return b"" if stream is None else stream.head[:size]
 
 
 def take(path: bytes) -> Stream:
     """Returns a pipe with its buffered bytes, and transfers ownership to the caller, who must close it."""
-    stream = looked_at(path)
-    _held[path] = None
+    stream = get_or_peek_pipe(path)
+    _open_pipes[path] = None
     return stream
 
 
-def read_before(path: bytes) -> InputError:
+def already_read_error(path: bytes) -> InputError:
     """Returns the error for an attempt to read a pipe a second time."""
     name = "standard input" if path == STDIN else shown(path)
     return InputError(f"a pipe can be read only once: {name}: save it to a file first")

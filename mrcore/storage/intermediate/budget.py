@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-RAISE = "raise --tmp-limit"
+TMP_LIMIT_REMEDY = "raise --tmp-limit"
 STEP = 1 << 20
 """The number of bytes reserved at a time.
 
@@ -59,7 +59,7 @@ class DiskQuota(NamedTuple):
 
     path: bytes  # the path of the counter file
     limit: int | None
-    remedy: str = RAISE  # advice for when the limit is too low
+    remedy: str = TMP_LIMIT_REMEDY  # advice for when the limit is too low
     is_machines: bool = False  # the limit applies to one machine, so another machine may have space
 
 
@@ -77,7 +77,13 @@ class DiskBudget:
     """
 
     def __init__(
-        self, path: bytes, limit: int | None, slot: int = 0, remedy: str = RAISE, *, is_machines: bool = False
+        self,
+        path: bytes,
+        limit: int | None,
+        slot: int = 0,
+        remedy: str = TMP_LIMIT_REMEDY,
+        *,
+        is_machines: bool = False,
     ) -> None:
         assert 0 <= slot < SLOTS_MAX, slot
         self.path = path
@@ -97,7 +103,7 @@ class DiskBudget:
         held: int = 0,
         *,
         replace: bool = False,
-        remedy: str = RAISE,
+        remedy: str = TMP_LIMIT_REMEDY,
         is_machines: bool = False,
     ) -> DiskBudget:
         """Creates a counter file and returns a budget that uses it.
@@ -214,12 +220,12 @@ class _LockedCounter:
 
     def __init__(self, fd: int) -> None:
         self._file = io.FileIO(os.dup(fd), "r+")
-        self._threads = threading.Lock()  # threads share the descriptor, so the file lock does not exclude them
+        self._thread_lock = threading.Lock()  # threads share the descriptor, so the file lock does not exclude them
 
     def apply(self, operation: Callable[..., T], index: int, *arguments: int) -> T:
         """Applies an operation to the counter at ``index`` under the file lock, and returns its result."""
         fd = self._file.fileno()
-        with self._threads:
+        with self._thread_lock:
             try:
                 lock_file(fd, wait=True)
                 number = bytearray(os.pread(fd, 8, 8 * index))

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 CHECK = struct.Struct("<Q")
 SEGMENT = struct.Struct("<QQQQQQ")
-PLACES = struct.Struct("<QQQ")
+TRAILER_FIELDS = struct.Struct("<QQQ")
 SEGMENT_SIZE = SEGMENT.size + CHECK.size
 
 
@@ -38,6 +38,6 @@ def encode_footer(head: bytes, segments: Sequence[Segment], partitions: int, foo
     for segment in segments:
         fields = SEGMENT.pack(*segment)
         entries.append(fields + CHECK.pack(xxh3_64_intdigest(fields)))
-    trailer_fields = PLACES.pack(footer_offset, len(segments), partitions)
+    trailer_fields = TRAILER_FIELDS.pack(footer_offset, len(segments), partitions)
     check = CHECK.pack(xxh3_64_intdigest(head + trailer_fields))
     return b"".join((*entries, trailer_fields, check, b"mrcend", head[6:8]))  # the trailer repeats the version

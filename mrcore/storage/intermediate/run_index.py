@@ -32,7 +32,7 @@ class RunIndexer:
         self._samples_max = 2 * samples
         self._phase = xxh3_64_intdigest(b"", seed)
         self._stride = STRIDE_BYTES_MIN
-        self._seen = 0
+        self._record_bytes = 0
         self._samples: list[tuple[int, int, bytes]] = []  # (offset in all record bytes, segment, key)
         self._partitions: list[int] = []  # the partition of each finished segment
         self._entries: list[bytes] = []
@@ -48,15 +48,17 @@ class RunIndexer:
         if self._blocks % self._blocks_per_entry == 0:
             self._entries.append(encode_record(key_at(block, 0, KEY_BYTES_MAX, self._is_sum), offset))
         self._blocks += 1
-        end = self._seen + len(block)
+        end = self._record_bytes + len(block)
         # Samples lie at positions equal to the phase modulo the stride, so doubling it keeps every other one.
         while end > self._stride * self._samples_max:
             self._stride *= 2
             self._samples = [sample for sample in self._samples if (sample[0] - self._phase) % self._stride == 0]
-        for position in range(self._seen + (self._phase - self._seen) % self._stride, end, self._stride):
-            key = key_at(block, position - self._seen, KEY_BYTES_MAX, self._is_sum)
+        for position in range(
+            self._record_bytes + (self._phase - self._record_bytes) % self._stride, end, self._stride
+        ):
+            key = key_at(block, position - self._record_bytes, KEY_BYTES_MAX, self._is_sum)
             self._samples.append((position, len(self._partitions), key))
-        self._seen = end
+        self._record_bytes = end
 
     def end(self, partition: int) -> bytes:
         """Ends a segment, and returns the records of its index."""

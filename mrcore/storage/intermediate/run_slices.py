@@ -71,7 +71,7 @@ def slice_of(reader: RunReader, partition: int, keys: Keys | None = None) -> Run
     for segment in reader.segments(partition):
         content: list[Piece] = [(segment.offset, segment.size)]
         if keys is not None:
-            trimmed = _CutSegment(reader, segment, keys, trim_budget)
+            trimmed = _TrimmedSegment(reader, segment, keys, trim_budget)
             if not trimmed.raw_bytes:
                 continue
             content, segment = trimmed.finish()
@@ -96,7 +96,7 @@ def _append(pieces: list[Piece], piece: Piece) -> None:
         pieces.append(piece)
 
 
-class _CutSegment:
+class _TrimmedSegment:
     """The blocks of a segment, trimmed to a key range.
 
     Attributes:
@@ -126,12 +126,12 @@ class _CutSegment:
             size = BLOCK_HEAD + stored_size
             if is_boundary and raw_size <= CUT_BLOCK_MAX and self.room > 0:
                 (block,) = self._reader.blocks(self._segment, (offset, offset + size))
-                self._add_cut(memoryview(block), is_compressed=stored_size < raw_size)
+                self._add_trimmed(memoryview(block), is_compressed=stored_size < raw_size)
             else:
                 self._is_tail_exact &= not may_be_above
                 self._add((offset, size), raw_size)
 
-    def _add_cut(self, block: memoryview, *, is_compressed: bool) -> None:
+    def _add_trimmed(self, block: memoryview, *, is_compressed: bool) -> None:
         """Adds the records of a block that are in the key range, as a new block in memory."""
         records: bytes | memoryview
         is_sum = self._reader.kind == "sum"

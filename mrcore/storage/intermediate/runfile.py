@@ -61,7 +61,7 @@ from mrcore.kernels.system.process import start_writeback
 from mrcore.storage.filesystem.files import (
     WRITEBACK_BYTES,
     is_sync_due,
-    open_apart,
+    open_above_stdio,
     read_error,
     read_fully,
     reading,
@@ -70,7 +70,7 @@ from mrcore.storage.filesystem.files import (
     writing,
 )
 from mrcore.storage.filesystem.ownership import open_own_file
-from mrcore.storage.intermediate.run_footer import CHECK, PLACES, SEGMENT, SEGMENT_SIZE, Segment, encode_footer
+from mrcore.storage.intermediate.run_footer import CHECK, TRAILER_FIELDS, SEGMENT, SEGMENT_SIZE, Segment, encode_footer
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -94,7 +94,7 @@ LZ4_ACCELERATION = 8  # on sorted words: 970 MB/s and 80 % of the size, versus 4
 LZ4_RAW_MAX = 4 << 20  # a larger block is one giant record, whose compressed copy would need as much memory
 # A block is stored compressed only if it shrinks below this fraction. For a smaller gain, compression costs more than
 # the extra bytes (at most a third more) in the page cache.
-LZ4_WORTH = 0.75
+LZ4_SIZE_FRACTION_MAX = 0.75
 TRY_EVERY = 16  # the number of blocks stored uncompressed after a block that compressed badly
 
 _HEAD = struct.Struct("<6sHQ")
@@ -175,15 +175,15 @@ class RunWriter:
         self._skip = 0  # blocks left to store without trying compression
         self._segments: list[Segment] = []
         self.size = 0
-        self._at = 0
-        self._taken = 0
-        self._sent = 0
+        self._offset = 0
+        self._reserved_bytes = 0
+        self._writeback_offset = 0
         # The start offset, raw size and largest raw block size of the current segment.
         self._start = 0
         self._raw = 0
         self._largest = 0
         with writing(path):
-            file = open(path, "xb", _WRITE_BUFFER, opener=open_apart)  # noqa: SIM115 - closed in __exit__
+            file = open(path, "xb", _WRITE_BUFFER, opener=open_above_stdio)  # noqa: SIM115 - closed in __exit__
             self._file: BufferedWriter = file  # type: ignore[assignment]  # known for a literal buffer size only
         try:
             unindexed_version = VERSION_STATES if kind == "states" else VERSION
@@ -198,18 +198,20 @@ class RunWriter:
 
     def _write(self, data: bytes | memoryview) -> None:
         """Appends bytes, reserving disk budget, updating the checksum and starting writeback as needed."""
-        self._at += len(data)
-        if self._disk is not None and self._at > self._taken:
-            self._taken += self._disk.take(self._at - self._taken, self.path)
+        self._offset += len(data)
+        if self._disk is not None and self._offset > self._reserved_bytes:
+            self._reserved_bytes += self._disk.take(self._offset - self._reserved_bytes, self.path)
         try:
             self._file.write(data)
         except OSError as error:
             raise write_error(self.path, error) from error
         self._check.update(data)
-        if self._sync and self._at - self._sent >= WRITEBACK_BYTES and is_sync_due():
+        if self._sync and self._offset - self._writeback_offset >= WRITEBACK_BYTES and is_sync_due():
             # Bytes that may still be in the write buffer are left for the next writeback.
-            start_writeback(self._file.fileno(), self._sent, self._at - self._sent - _WRITE_BUFFER)
-            self._sent = self._at - _WRITE_BUFFER
+            start_writeback(
+                self._file.fileno(), self._writeback_offset, self._offset - self._writeback_offset - _WRITE_BUFFER
+            )
+            self._writeback_offset = self._offset - _WRITE_BUFFER
 
     def segment(self, partition: int, blocks: Iterable[memoryview | bytes], count: Callable[[], int]) -> None:
         """Adds a run of a partition. ``count`` is called after the last block and returns the number of records."""
@@ -221,7 +223,7 @@ class RunWriter:
 
     def begin(self) -> None:
         """Begins a run of a partition, whose blocks are then given to :meth:`block`."""
-        self._start = self._at
+        self._start = self._offset
         self._raw = 0
         self._largest = 0
 
@@ -232,13 +234,13 @@ class RunWriter:
                 index = self._indexer.end(partition)
                 self._store(len(index), index)
                 self._write(CHECK.pack(BLOCK_HEAD + len(index)))
-            size = self._at - self._start
+            size = self._offset - self._start
             self._segments.append(Segment(partition, self._start, size, records, self._raw, self._largest))
 
     def block(self, block: memoryview | bytes) -> None:
         """Writes a block of the current run. The block must consist of one or more whole records."""
         if self._indexer is not None:
-            self._indexer.add(block, self._at - self._start)
+            self._indexer.add(block, self._offset - self._start)
         self._raw += len(block)
         self._largest = max(self._largest, len(block))
         stored: bytes | memoryview = block
@@ -246,7 +248,7 @@ class RunWriter:
             self._skip -= 1
         elif self._compress and len(block) <= LZ4_RAW_MAX:
             compressed = lz4.block.compress(block, mode="fast", acceleration=LZ4_ACCELERATION, store_size=False)
-            if len(compressed) < LZ4_WORTH * len(block):
+            if len(compressed) < LZ4_SIZE_FRACTION_MAX * len(block):
                 stored = compressed
             elif 4 * len(block) >= BLOCK_SIZE:  # a small block does not predict how well others compress
                 self._skip = TRY_EVERY
@@ -284,14 +286,14 @@ class RunWriter:
     def _finish(self) -> None:
         """Writes the footer, syncs the file if requested, and releases the unused disk reservation."""
         segments = sorted(self._segments, key=lambda segment: segment.partition)
-        self._write(encode_footer(self._head, segments, self.partitions, self._at))
+        self._write(encode_footer(self._head, segments, self.partitions, self._offset))
         self._file.flush()
         if self._sync:
             sync_output(self._file.fileno())
-        self.size = self._at
+        self.size = self._offset
         if self._disk is not None:
-            self._disk.give(self._taken - self._at)
-            self._taken = self._at  # if closing fails, abandon() releases the rest
+            self._disk.give(self._reserved_bytes - self._offset)
+            self._reserved_bytes = self._offset  # if closing fails, abandon() releases the rest
 
     def __enter__(self) -> RunWriter:
         return self
@@ -317,7 +319,7 @@ class RunWriter:
         with contextlib.suppress(FileNotFoundError):
             os.unlink(self.path)
         if self._disk is not None:
-            self._disk.give(self._taken)
+            self._disk.give(self._reserved_bytes)
 
 
 class RunReader:
@@ -339,7 +341,7 @@ class RunReader:
     def __init__(self, path: bytes, *, own: bool = True) -> None:
         self.path = path
         with reading(path):
-            self._fd = open_own_file(path) if own else open_apart(path, os.O_RDONLY)
+            self._fd = open_own_file(path) if own else open_above_stdio(path, os.O_RDONLY)
         try:
             with reading(path):
                 self.size = os.fstat(self._fd).st_size
@@ -390,7 +392,7 @@ class RunReader:
         self._footer, self.segment_count, self.partitions, check, magic, version = _TRAILER.unpack(trailer)
         if magic != b"mrcend" or version != self.version:
             raise self.corrupt(offset, "the trailer is missing, so the file is truncated")
-        if xxh3_64_intdigest(self.head + trailer[: PLACES.size]) != check:
+        if xxh3_64_intdigest(self.head + trailer[: TRAILER_FIELDS.size]) != check:
             raise self.corrupt(offset, "header and trailer fail their checksum")
         if not _HEAD.size <= self._footer <= offset or self.segment_count * SEGMENT_SIZE != offset - self._footer:
             raise self.corrupt(offset, "the trailer points outside the file")

@@ -65,7 +65,7 @@ def check_work(fd: int, path: bytes, remedies: Remedies, *, alone: bool) -> None
         OutputExistsError: an entry was not created by a job of this user, or other users can change it. The message
             names the entry.
     """
-    _check_alone(os.fstat(fd), fd, path, remedies, alone=alone)
+    _check_not_shared(os.fstat(fd), fd, path, remedies, alone=alone)
     for name in _names(fd):
         entry_path = os.path.join(path, name)
         try:
@@ -76,9 +76,9 @@ def check_work(fd: int, path: bytes, remedies: Remedies, *, alone: bool) -> None
             _check_journal(fd, name, entry_path, remedies, alone=alone)
         elif _is_program_folder(name) and stat.S_ISDIR(status.st_mode):
             if problem := why_not_own(status, b".", fd):
-                raise foreign(entry_path, problem, f"move it away, or {remedies.elsewhere}")
-        elif not _is_known(name):
-            raise foreign(entry_path, "no mrcore job created it", f"move it away, or {remedies.elsewhere}")
+                raise unmanaged_path_error(entry_path, problem, f"move it away, or {remedies.elsewhere}")
+        elif not _is_job_file_name(name):
+            raise unmanaged_path_error(entry_path, "no mrcore job created it", f"move it away, or {remedies.elsewhere}")
         else:
             _check_file(status, fd, entry_path, remedies, alone=alone)
 
@@ -88,13 +88,15 @@ def _check_journal(fd: int, name: bytes, path: bytes, remedies: Remedies, *, alo
     try:
         journal_fd = open_own_folder(name, dir_fd=fd)
     except OSError as error:
-        raise foreign(path, reason(error), f"move it away, or {remedies.elsewhere}") from error
+        raise unmanaged_path_error(path, reason(error), f"move it away, or {remedies.elsewhere}") from error
     with closing_fd(journal_fd):
-        _check_alone(os.fstat(journal_fd), journal_fd, path, remedies, alone=alone)
+        _check_not_shared(os.fstat(journal_fd), journal_fd, path, remedies, alone=alone)
         for entry_name in _names(journal_fd):
             entry_path = os.path.join(path, entry_name)
             if not re.fullmatch(_JOURNAL_FILES, entry_name):
-                raise foreign(entry_path, "no mrcore job created it", f"move it away, or {remedies.elsewhere}")
+                raise unmanaged_path_error(
+                    entry_path, "no mrcore job created it", f"move it away, or {remedies.elsewhere}"
+                )
             status = os.stat(entry_name, dir_fd=journal_fd, follow_symlinks=False)
             _check_file(status, journal_fd, entry_path, remedies, alone=alone)
 
@@ -111,24 +113,24 @@ def _check_file(status: os.stat_result, fd: int, path: bytes, remedies: Remedies
     elif status.st_nlink > 1 and alone:
         problem = f"it has {status.st_nlink} hard links"
     if problem:
-        raise foreign(path, problem, f"move it away, or {remedies.elsewhere}")
+        raise unmanaged_path_error(path, problem, f"move it away, or {remedies.elsewhere}")
     # Group write permission is harmless, because the directory's mode keeps the group out.
     if alone and stat.S_ISREG(status.st_mode) and status.st_mode & stat.S_IWOTH:
-        raise open_to_others(path, remedies.anew)
+        raise writable_by_others_error(path, remedies.anew)
 
 
-def _check_alone(status: os.stat_result, fd: int, path: bytes, remedies: Remedies, *, alone: bool) -> None:
+def _check_not_shared(status: os.stat_result, fd: int, path: bytes, remedies: Remedies, *, alone: bool) -> None:
     """Raises OutputExistsError if ``alone`` is set and other users can write to the directory."""
     if alone and others_may_write(status, fd):
-        raise open_to_others(path, remedies.anew)
+        raise writable_by_others_error(path, remedies.anew)
 
 
-def foreign(path: bytes, problem: str, remedy: str) -> OutputExistsError:
+def unmanaged_path_error(path: bytes, problem: str, remedy: str) -> OutputExistsError:
     """Returns the error for a file or directory that was not created by a job of this user."""
     return OutputExistsError(f"not managed by mrcore: {shown(path)}: {problem}: {remedy}")
 
 
-def open_to_others(path: bytes, restart_remedy: str) -> OutputExistsError:
+def writable_by_others_error(path: bytes, restart_remedy: str) -> OutputExistsError:
     """Returns the error for a file or directory that other users could have changed."""
     folder = path[: path.index(b"/_work")] if b"/_work" in path else path
     return OutputExistsError(
@@ -148,7 +150,7 @@ def remove_known(fd: int, path: bytes, but: bytes = b"") -> None:
             _remove_journal(fd, path, name)
         elif _is_program_folder(name):
             remove_tree(os.path.join(path, name), ignore_errors=True)
-        elif _is_known(name) and name != but:
+        elif _is_job_file_name(name) and name != but:
             with contextlib.suppress(FileNotFoundError, IsADirectoryError):
                 os.unlink(name, dir_fd=fd)
 
@@ -193,7 +195,7 @@ def _is_program_folder(name: bytes) -> bool:
     return name.endswith(PROGRAM_FOLDER) and kind_of_file(name.removesuffix(PROGRAM_FOLDER)) is FileKind.PASSING
 
 
-def _is_known(name: bytes) -> bool:
+def _is_job_file_name(name: bytes) -> bool:
     return re.fullmatch(_FILES, name) is not None or kind_of_file(name) in (FileKind.FINAL, FileKind.PASSING)
 
 

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Container
 
 PREFIX = b"mrcore-"
-OURS = rb"mrcore-[0-9]+-[0-9a-f]{8}"  # the names that temporary() creates; no others are cleaned up
+WORK_DIR_PATTERN = rb"mrcore-[0-9]+-[0-9a-f]{8}"  # the names that temporary() creates; no others are cleaned up
 LOCK = b"lock"
 MEMORY = b"/dev/shm"
 MEMORY_BYTES_MAX = 64 << 20  # the limit for intermediate files in /dev/shm, which has this size in containers
@@ -111,7 +111,7 @@ class WorkDir:
                 lock_file(self._lock, wait=True)
                 self._spare += [os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC) for _ in range(SPARE)]
             except BaseException:
-                self._give_spare()
+                self._close_spare_fds()
                 if self._lock >= 0:
                     os.close(self._lock)
                 with contextlib.suppress(OSError):  # remove by path, because no descriptor may be left
@@ -127,7 +127,7 @@ class WorkDir:
     def keep(self) -> None:
         """Keeps the directory and releases its lock, so that the job can be resumed."""
         if self._lock >= 0:
-            self._give_spare()
+            self._close_spare_fds()
             unlock_file(self._lock)
             os.close(self._lock)
             self._lock = -1
@@ -155,7 +155,7 @@ class WorkDir:
         """Removes the directory, unless it holds unknown files. Does nothing if it was already removed or kept."""
         if self._lock < 0:
             return
-        self._give_spare()
+        self._close_spare_fds()
         try:
             self._remove()
         except BaseException:  # interrupted by a signal: finish the cleanup before stopping
@@ -170,7 +170,7 @@ class WorkDir:
         is_refused = False
         if self._named and self._lock >= 0:  # once the lock is closed, the files may be another job's
             try:
-                _remove_named(self.path)
+                _remove_job_files(self.path)
             except OSError as error:
                 is_refused = isinstance(error, PermissionError)  # FUSE without rename cannot delete an open file
         lock = self._lock
@@ -180,12 +180,12 @@ class WorkDir:
         if self._named:
             with contextlib.suppress(OSError):
                 if is_refused:
-                    _remove_named(self.path)
+                    _remove_job_files(self.path)
                 remove_empty(self.path)
         else:
             remove_tree(self.path, ignore_errors=True)
 
-    def _give_spare(self) -> None:
+    def _close_spare_fds(self) -> None:
         while self._spare:
             os.close(self._spare.pop())
 
@@ -203,7 +203,7 @@ def temporary(tmp: bytes) -> WorkDir:
     return WorkDir(os.path.join(tmp, b"%s%d-%s" % (PREFIX, os.getpid(), os.urandom(4).hex().encode())))
 
 
-def _remove_named(path: bytes) -> None:
+def _remove_job_files(path: bytes) -> None:
     with closing_fd(open_own_folder(path)) as fd:
         remove_known(fd, path)
 
@@ -212,7 +212,9 @@ def _sweep(tmp: bytes) -> None:
     """Removes the work directories that dead jobs of this user left under ``tmp``."""
     with os.scandir(tmp) as entries:
         candidates = [
-            entry for entry in entries if entry.name.startswith(b"mrcore-") and re.fullmatch(OURS, entry.name)
+            entry
+            for entry in entries
+            if entry.name.startswith(b"mrcore-") and re.fullmatch(WORK_DIR_PATTERN, entry.name)
         ]
         work_dirs = [entry.path for entry in candidates if entry.is_dir(follow_symlinks=False)]
     for path in work_dirs:

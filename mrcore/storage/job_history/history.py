@@ -27,7 +27,7 @@ from mrcore.storage.job_history.history_files import (
     log_name,
     make_folders,
     new_id,
-    prune_often,
+    prune_at_job_start,
     take_lock,
 )
 
@@ -64,16 +64,16 @@ class JobRecord:
         self._lock = lock
         self._events = events
         self._began_ns = time.monotonic_ns()
-        self._waiting: list[bytes] = []
-        self._waiting_bytes = 0
-        self._waiting_since_ns = 0
+        self._buffered_lines: list[bytes] = []
+        self._buffered_bytes = 0
+        self._buffered_since_ns = 0
         self._written_bytes = 0
         self._progress: dict[str, object] = {}
         self._phases: dict[object, list[int]] = {}  # by step and stage: the entry of _tasks that counts its tasks
         self._tasks: dict[str, list[int]] = {}  # phase name -> [committed tasks, total tasks]
         self._changed = False
         self._status_due_ns = 0
-        self._wrong = ""  # the first write error, after which events are dropped
+        self._write_error = ""  # the first write error, after which events are dropped
 
     @classmethod
     def begin(cls, about: dict[str, object]) -> JobRecord | None:
@@ -90,8 +90,8 @@ class JobRecord:
         try:
             root = jobs_folder()
             make_folders(root)
-            prune_often(root)
-            record = cls._make(root)
+            prune_at_job_start(root)
+            record = cls._create_hidden(root)
             record._publish(root, about)
         except OSError:  # history is best-effort, so the job runs without a record
             if record is not None:
@@ -100,7 +100,7 @@ class JobRecord:
         return record
 
     @classmethod
-    def _make(cls, root: bytes) -> JobRecord:
+    def _create_hidden(cls, root: bytes) -> JobRecord:
         """Returns a record with a new ID, in a hidden directory under ``root``."""
         for tries_left in reversed(range(_NEW_TRIES)):
             job_id = new_id()
@@ -141,7 +141,7 @@ class JobRecord:
         self.folder = target
         return content
 
-    def say(self, event: str, /, **fields: object) -> None:
+    def log_event(self, event: str, /, **fields: object) -> None:
         """Logs an event, with the nanoseconds since the job began as ``t``. It may stay buffered until :meth:`tick`.
 
         This costs two microseconds, plus one write per 64 KiB. After ``events_bytes_max`` bytes, a final ``left_out``
@@ -158,18 +158,18 @@ class JobRecord:
         self._written_bytes += len(line)
         if self._written_bytes > self.events_bytes_max:
             line = encode_line({"t": now - self._began_ns, "event": "left_out", "bytes_max": self.events_bytes_max})
-        if not self._waiting:
-            self._waiting_since_ns = now
-        self._waiting.append(line)
-        self._waiting_bytes += len(line)
-        if self._waiting_bytes >= BUFFER_BYTES or now - self._waiting_since_ns >= self.buffer_age_ns:
-            self._tried(self._flush)
+        if not self._buffered_lines:
+            self._buffered_since_ns = now
+        self._buffered_lines.append(line)
+        self._buffered_bytes += len(line)
+        if self._buffered_bytes >= BUFFER_BYTES or now - self._buffered_since_ns >= self.buffer_age_ns:
+            self._write_best_effort(self._flush)
         if self._written_bytes > self.events_bytes_max:
-            self._tried(self._flush)
+            self._write_best_effort(self._flush)
             self._stop_events()
 
     def now_ns(self) -> int:
-        """Returns the nanoseconds since the job began, which the caller can later pass to :meth:`say` as ``t``."""
+        """Returns the nanoseconds since the job began, which the caller can later pass to :meth:`log_event` as ``t``."""
         return time.monotonic_ns() - self._began_ns
 
     def _count(self, event: str, fields: dict[str, object]) -> None:
@@ -197,12 +197,12 @@ class JobRecord:
         To be called several times a second.
         """
         now = time.monotonic_ns()
-        if self._waiting and now - self._waiting_since_ns >= self.buffer_age_ns:
-            self._tried(self._flush)
+        if self._buffered_lines and now - self._buffered_since_ns >= self.buffer_age_ns:
+            self._write_best_effort(self._flush)
         if self._changed and now >= self._status_due_ns and self._lock >= 0:
             self._status_due_ns = now + self.status_interval_ns
             self._changed = False
-            self._tried(lambda: self._write_status({}))
+            self._write_best_effort(lambda: self._write_status({}))
 
     def log_file(self, worker: str) -> bytes:
         """Returns the path for a worker's standard output and error. It is to be opened with O_APPEND and mode 0600."""
@@ -223,14 +223,16 @@ class JobRecord:
         if self._lock < 0:
             return
         try:
-            self._tried(self._flush)
-            self._tried(lambda: self._write_status({"outcome": outcome, "error": error, "ended": _now()} | fields))
+            self._write_best_effort(self._flush)
+            self._write_best_effort(
+                lambda: self._write_status({"outcome": outcome, "error": error, "ended": _now()} | fields)
+            )
         finally:
             self._close()
 
     # ---- files -----------------------------------------------------------------------------
 
-    def _tried(self, write: Callable[[], None]) -> None:
+    def _write_best_effort(self, write: Callable[[], None]) -> None:
         """Calls ``write``. On an OSError, stops logging events but lets the job continue.
 
         A full disk under the home directory must not fail a job that has run for hours and writes elsewhere.
@@ -240,18 +242,18 @@ class JobRecord:
         try:
             write()
         except OSError as error:
-            self._wrong = self._wrong or reason(error)
+            self._write_error = self._write_error or reason(error)
             self._stop_events()
 
     def _flush(self) -> None:
-        lines = self._waiting
-        self._waiting = []
-        self._waiting_bytes = 0
+        lines = self._buffered_lines
+        self._buffered_lines = []
+        self._buffered_bytes = 0
         if lines and self._events >= 0:
             write_fully(self._events, b"".join(lines))
 
     def _write_status(self, extra_fields: dict[str, object]) -> None:
-        error_field = {"history_error": self._wrong} if self._wrong else {}
+        error_field = {"history_error": self._write_error} if self._write_error else {}
         tasks = {"tasks": self._tasks} if self._tasks else {}
         self._replace(
             STATUS, {"t": time.monotonic_ns() - self._began_ns} | tasks | self._progress | error_field | extra_fields
@@ -260,14 +262,14 @@ class JobRecord:
     def _replace(self, name: str, content: dict[str, object]) -> None:
         """Atomically replaces a JSON file of the record, without syncing it."""
         path = os.path.join(self.folder, name.encode())
-        write_atomically(path, msgspec.json.encode(_plain(content)) + b"\n", sync=False, mode=PRIVATE)
+        write_atomically(path, msgspec.json.encode(_json_safe(content)) + b"\n", sync=False, mode=PRIVATE)
 
     def _stop_events(self) -> None:
         """Closes the event file and discards buffered events."""
         fd = self._events
         self._events = -1
-        self._waiting = []
-        self._waiting_bytes = 0
+        self._buffered_lines = []
+        self._buffered_bytes = 0
         if fd >= 0:
             os.close(fd)
 
@@ -287,15 +289,15 @@ def encode_line(content: dict[str, object]) -> bytes:
             return msgspec.json.encode(content) + b"\n"
         except (TypeError, ValueError):  # ValueError: a lone surrogate; TypeError: JSON has no form for a value
             pass
-    return msgspec.json.encode(_plain(content)) + b"\n"
+    return msgspec.json.encode(_json_safe(content)) + b"\n"
 
 
-def _plain(value: object) -> object:
+def _json_safe(value: object) -> object:
     """Returns a value that JSON can encode: bytes and unknown types become text, and invalid UTF-8 is escaped."""
     if isinstance(value, dict):
-        return {plain_text(str(key)): _plain(item) for key, item in value.items()}
+        return {plain_text(str(key)): _json_safe(item) for key, item in value.items()}
     if isinstance(value, list | tuple):
-        return [_plain(item) for item in value]
+        return [_json_safe(item) for item in value]
     if isinstance(value, bytes):
         return value.decode("utf-8", "backslashreplace")
     if value is None or isinstance(value, bool | int | float):

@@ -29,7 +29,7 @@ HIDDEN_OLD_S = 60
 
 LOG_END = b".log"
 _NAME_MAX = 100  # a worker's escaped name is truncated to this many bytes
-_ODD = re.compile(rb"[^A-Za-z0-9_-]")
+_UNSAFE_NAME_BYTE = re.compile(rb"[^A-Za-z0-9_-]")
 
 ID = re.compile(r"[0-9]{8}-[0-9]{6}-[0-9a-f]{6}")
 LOCK = "lock"
@@ -108,7 +108,9 @@ def _folders(root: bytes) -> list[str]:
 
 def log_name(worker: str) -> bytes:
     """Returns the name of a worker's log. Letters, digits, ``_`` and ``-`` stay, and other bytes become ``%XX``."""
-    return _ODD.sub(lambda match: b"%%%02X" % match[0][0], plain_text(worker).encode())[:_NAME_MAX] + LOG_END
+    return (
+        _UNSAFE_NAME_BYTE.sub(lambda match: b"%%%02X" % match[0][0], plain_text(worker).encode())[:_NAME_MAX] + LOG_END
+    )
 
 
 def take_lock(folder: bytes) -> int:
@@ -127,7 +129,7 @@ def is_locked(folder: bytes) -> bool:
     return is_file_locked(os.path.join(folder, LOCK.encode()))
 
 
-def prune_often(root: bytes) -> None:
+def prune_at_job_start(root: bytes) -> None:
     """Removes old records when a job starts: always by count, and by size once per ``MEASURE_INTERVAL_S``.
 
     Measuring 200 records takes 10 ms or more, which would be noticeable in a short job.

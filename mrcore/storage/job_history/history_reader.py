@@ -17,7 +17,7 @@ import msgspec
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.errors import UsageError, shown
-from mrcore.storage.filesystem.files import TOO_MANY, reading, writing
+from mrcore.storage.filesystem.files import TOO_MANY_FILES_ERRNOS, reading, writing
 from mrcore.storage.filesystem.ownership import open_plain_file
 from mrcore.storage.job_history.history import DETACHED, OUTCOMES
 from mrcore.storage.job_history.history_files import (
@@ -121,7 +121,7 @@ class StoredJob:
             else:
                 yield event
         if invalid_lines:
-            self._note(f"{EVENTS}: {invalid_lines} lines do not parse")
+            self._record_damage(f"{EVENTS}: {invalid_lines} lines do not parse")
 
     def open(self, name: bytes) -> int:
         """Opens a regular file of the record for reading. The caller owns the descriptor.
@@ -152,7 +152,7 @@ class StoredJob:
             started = datetime.fromisoformat(str(self.about.get("started"))).timestamp()
         except (ValueError, OverflowError):
             return 0.0
-        return max(0.0, _now_s() - started if state == RUNNING else self._last_sign_s() - started)
+        return max(0.0, _now_s() - started if state == RUNNING else self._last_write_time_s() - started)
 
     def summary(self) -> JobSummary:
         """Returns the job's row for the job list."""
@@ -189,33 +189,33 @@ class StoredJob:
     def log_size(self, worker: str) -> int:
         """Returns the size of a worker's log in bytes, or 0 if it is missing or not a regular file."""
         with contextlib.suppress(OSError):
-            status = os.lstat(self._log(worker))
+            status = os.lstat(self._log_path(worker))
             if stat.S_ISREG(status.st_mode):
                 return status.st_size
-            self._note(f"{LOGS}: the log of {shown(worker)} is not a file")
+            self._record_damage(f"{LOGS}: the log of {shown(worker)} is not a file")
         return 0
 
     def read_log(self, worker: str, start: int, stop: int) -> Iterator[bytes]:
         """Yields bytes ``[start, stop)`` of a worker's log in blocks, stopping early at its end or on a read error."""
         try:
-            fd = open_plain_file(self._log(worker))
+            fd = open_plain_file(self._log_path(worker))
         except FileNotFoundError:
             return
         except OSError as error:
-            self._note(f"{LOGS}: the log of {shown(worker)}: {error.strerror}")
+            self._record_damage(f"{LOGS}: the log of {shown(worker)}: {error.strerror}")
             return
         try:
             while start < stop and (piece := os.pread(fd, min(READ_BYTES, stop - start), start)):
                 yield piece
                 start += len(piece)
         except OSError as error:
-            self._note(f"{LOGS}: the log of {shown(worker)}, byte {start}: {error.strerror}")
+            self._record_damage(f"{LOGS}: the log of {shown(worker)}, byte {start}: {error.strerror}")
         finally:
             os.close(fd)
 
     # ---- files -----------------------------------------------------------------------------
 
-    def _log(self, worker: str) -> bytes:
+    def _log_path(self, worker: str) -> bytes:
         return os.path.join(self.folder, LOGS.encode(), log_name(worker))
 
     def _json(self, name: str) -> dict[str, Any]:
@@ -226,9 +226,10 @@ class StoredJob:
         except FileNotFoundError:
             return {}
         except OSError as error:
-            if error.errno in TOO_MANY:  # not corruption; ignoring it would make a successful job appear crashed
+            # Not corruption; ignoring it would make a successful job appear crashed.
+            if error.errno in TOO_MANY_FILES_ERRNOS:
                 raise
-            self._note(f"{name}: {error.strerror}")
+            self._record_damage(f"{name}: {error.strerror}")
             return {}
         try:
             content = msgspec.json.decode(os.read(fd, JSON_BYTES_MAX))
@@ -237,7 +238,7 @@ class StoredJob:
         finally:
             os.close(fd)
         if not isinstance(content, dict) or not _is_plausible(content):
-            self._note(f"{name}: it does not parse")
+            self._record_damage(f"{name}: it does not parse")
             return {}
         return content
 
@@ -247,7 +248,7 @@ class StoredJob:
         try:
             fd = open_plain_file(path)
         except OSError as error:
-            self._note(f"{EVENTS}: {error.strerror}")
+            self._record_damage(f"{EVENTS}: {error.strerror}")
             return
         with open(fd, "rb") as file:
             while line := self._read_line(file):
@@ -258,17 +259,17 @@ class StoredJob:
         try:
             return file.readline(LINE_BYTES_MAX)
         except OSError as error:
-            self._note(f"{EVENTS}: {error.strerror}")
+            self._record_damage(f"{EVENTS}: {error.strerror}")
             return b""
 
-    def _last_sign_s(self) -> float:
+    def _last_write_time_s(self) -> float:
         times = [0.0]
         for name in (JOB, STATUS, EVENTS):
             with contextlib.suppress(OSError):
                 times.append(os.lstat(os.path.join(self.folder, name.encode())).st_mtime)
         return max(times)
 
-    def _note(self, problem: str) -> None:
+    def _record_damage(self, problem: str) -> None:
         if problem not in self.damage:
             self.damage.append(problem)
 

@@ -29,8 +29,8 @@ class ServedRecord(JobRecord):
 
     def __init__(self, identity: str, folder: bytes, lock: int, events: int) -> None:
         super().__init__(identity, folder, lock, events)
-        self._about: dict[str, object] = {}
-        self._ending: dict[str, object] = {}
+        self._metadata: dict[str, object] = {}
+        self._end_fields: dict[str, object] = {}
 
     @classmethod
     def claim(cls, job_id: str, metadata: dict[str, object]) -> ServedRecord | None:
@@ -46,7 +46,7 @@ class ServedRecord(JobRecord):
         record = None
         try:
             record = cls._open(job_id, hidden)
-            record._about = record._publish(root, metadata)
+            record._metadata = record._publish(root, metadata)
         except OSError as error:
             if record is not None:
                 record._close()
@@ -56,7 +56,7 @@ class ServedRecord(JobRecord):
             raise
         return record
 
-    def take_standard_files(self) -> None:
+    def redirect_stdio(self) -> None:
         """Redirects standard output and error of this process into the record, and standard input from /dev/null.
 
         Raises:
@@ -69,17 +69,17 @@ class ServedRecord(JobRecord):
             os.dup2(fd := os.open(path, flags, 0o600), standard_fd)
             os.close(fd)
 
-    def tell(self, metadata: dict[str, object]) -> ServedRecord:
+    def add_metadata(self, metadata: dict[str, object]) -> ServedRecord:
         """Adds the metadata of the planned job to ``job.json``, and returns this record."""
-        self._ending = {}  # may be left from a failed first run, if the job is retried with wider types
-        self._tried(lambda: self._replace(JOB, metadata | self._about))
+        self._end_fields = {}  # may be left from a failed first run, if the job is retried with wider types
+        self._write_best_effort(lambda: self._replace(JOB, metadata | self._metadata))
         return self
 
     def end(self, outcome: str, error: str = "", **fields: object) -> None:
         """Saves the job's final status fields. The command may still fail, so only :meth:`finish` writes them."""
-        self._tried(self._flush)
-        self._ending = self._ending or fields
+        self._write_best_effort(self._flush)
+        self._end_fields = self._end_fields or fields
 
     def finish(self, outcome: str, error: str = "", **fields: object) -> None:
         """Writes the command's outcome with the fields that :meth:`end` saved, and releases the lock."""
-        super().end(outcome, error, **self._ending | fields)
+        super().end(outcome, error, **self._end_fields | fields)

@@ -154,7 +154,7 @@ class Timeline:
         self.ending: Mapping[str, Any] = {}
         self.workers: dict[str, tuple[int, str]] = {}
         self.last_ns = 0
-        self._named: dict[str, Stage] = {}  # by attempt name prefix, which has several spellings per stage
+        self._stages_by_prefix: dict[str, Stage] = {}  # by attempt name prefix, which has several spellings per stage
         self._open: OrderedDict[str, Attempt] = OrderedDict()
         self._handlers: dict[str, Callable[[Mapping[str, Any]], None]] = {
             "start": self._start,
@@ -220,11 +220,11 @@ class Timeline:
         name_parts = key.rsplit(".", 2)
         if len(name_parts) < 3 or len(key) > 60 or not (name_parts[1].isdecimal() and name_parts[2].isdecimal()):
             return
-        if (stage := self._named.get(name_parts[0])) is None:
+        if (stage := self._stages_by_prefix.get(name_parts[0])) is None:
             step, _, number = name_parts[0].partition(".")
             if not number.isdecimal() or (stage := self._stage(step, count_in(int(number)))) is None:
                 return
-            self._named[name_parts[0]] = stage
+            self._stages_by_prefix[name_parts[0]] = stage
         if key in self._open:
             self._close(self._open.pop(key), UNKNOWN)
         elif len(self._open) >= OPEN_MAX:

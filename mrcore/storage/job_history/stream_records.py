@@ -28,7 +28,7 @@ RUNNING = "running"
 CRASHED = "crashed"
 STREAMS_MAX = 200
 _BYTES_MAX = 1 << 20
-_END = ".json"
+_RECORD_SUFFIX = ".json"
 _STATUS = b".status"
 T = TypeVar("T")
 
@@ -86,7 +86,7 @@ def end_record(record: StreamRecord, outcome: str, error: str = "") -> None:
 def find_record(state: bytes) -> StreamRecord | None:
     """Returns the record for the absolute path of a state directory, or None if there is none."""
     try:
-        return _read(_path_of(state))
+        return _read(_record_path(state))
     except OSError:
         return None
 
@@ -98,7 +98,7 @@ def stream_id(state: bytes) -> str:
 
 def record_by_id(identity: str) -> StreamRecord | None:
     """Returns the record with this stream ID, or None if it is missing or its state directory is gone."""
-    record = _read(os.path.join(_folder(), (identity + _END).encode()))
+    record = _read(os.path.join(_folder(), (identity + _RECORD_SUFFIX).encode()))
     return record if record is not None and os.path.isdir(record.state) else None
 
 
@@ -109,13 +109,13 @@ def write_status(state: bytes, status: bytes) -> None:
         OSError: it cannot be written.
     """
     # A run writes its last status after unlocking the state, when the next run may already have begun.
-    write_atomically(_status_beside(_path_of(state)), status, sync=False, mode=PRIVATE, concurrent=True)
+    write_atomically(_status_path(_record_path(state)), status, sync=False, mode=PRIVATE, concurrent=True)
 
 
 def read_status(state: bytes, kind: type[T]) -> T | None:
     """Returns the last status that a stream has written, as a struct; None if there is none."""
     try:
-        return msgspec.json.decode(_content(_status_beside(_path_of(state))), type=kind)
+        return msgspec.json.decode(_content(_status_path(_record_path(state))), type=kind)
     except (OSError, ValueError, RecursionError, msgspec.MsgspecError):
         return None
 
@@ -126,7 +126,7 @@ def forget_record(state: bytes) -> None:
     Raises:
         OSError: they cannot be removed.
     """
-    _remove(_path_of(state))
+    _remove(_record_path(state))
 
 
 def list_records() -> list[StreamRecord]:
@@ -143,12 +143,12 @@ def _folder() -> bytes:
     return os.path.join(os.path.dirname(jobs_folder()), b"streams")
 
 
-def _path_of(state: bytes) -> bytes:
-    return os.path.join(_folder(), (stream_id(state) + _END).encode())
+def _record_path(state: bytes) -> bytes:
+    return os.path.join(_folder(), (stream_id(state) + _RECORD_SUFFIX).encode())
 
 
-def _status_beside(record_path: bytes) -> bytes:
-    return record_path.removesuffix(_END.encode()) + _STATUS
+def _status_path(record_path: bytes) -> bytes:
+    return record_path.removesuffix(_RECORD_SUFFIX.encode()) + _STATUS
 
 
 def _paths() -> list[bytes]:
@@ -160,7 +160,7 @@ def _paths() -> list[bytes]:
             path = os.path.join(folder, name)
             with contextlib.suppress(FileNotFoundError):
                 times[path] = os.lstat(path).st_mtime_ns
-    return sorted([path for path in times if path.endswith(_END.encode())], key=times.__getitem__)
+    return sorted([path for path in times if path.endswith(_RECORD_SUFFIX.encode())], key=times.__getitem__)
 
 
 def _content(path: bytes) -> bytes:
@@ -184,12 +184,12 @@ def _read(path: bytes) -> StreamRecord | None:
 def _write(record: StreamRecord) -> None:
     text = json.dumps(msgspec.to_builtins(record))  # paths may be invalid UTF-8, which msgspec rejects
     # Only one stream uses a state at a time, so there is no concurrent writer.
-    write_atomically(_path_of(os.fsencode(record.state)), text.encode(), sync=False, mode=PRIVATE)
+    write_atomically(_record_path(os.fsencode(record.state)), text.encode(), sync=False, mode=PRIVATE)
 
 
 def _remove(path: bytes) -> None:
     """Removes a record and its companion files, such as the status."""
-    folder, name = os.path.split(path.removesuffix(_END.encode()))
+    folder, name = os.path.split(path.removesuffix(_RECORD_SUFFIX.encode()))
     with contextlib.suppress(FileNotFoundError):
         for file_name in os.listdir(folder):
             if file_name.startswith(name + b"."):

@@ -74,7 +74,7 @@ class ClockFile:
             remedy = "open it with the mrcore that wrote it, or remove it if the system clock is correct"
             raise CorruptionError(f"cannot read the state of the hybrid logical clock: {shown(self.path)}: {remedy}")
         bound = int(match[1])
-        was_set_back = match[3] != self._boot or self._began_ms(now_ms) < int(match[2]) - _SLOWED_MS
+        was_set_back = match[3] != self._boot or self._boot_time_ms(now_ms) < int(match[2]) - _SLOWED_MS
         return bound if was_set_back else min(bound, now_ms + _AHEAD_MS << COUNTER_BITS)
 
     def write(self, bound: int, last: int, now_ms: int) -> None:
@@ -90,10 +90,10 @@ class ClockFile:
         """
         # If timestamps are far ahead, the clock was set back. Derive the boot time from them in that case, so that
         # later processes detect it too.
-        began_ms = self._began_ms(max(now_ms, time_of(last) - _AHEAD_MS))
+        began_ms = self._boot_time_ms(max(now_ms, time_of(last) - _AHEAD_MS))
         replace_file(self.path, b"%s %d %d %s\n" % (_MAGIC, bound, began_ms, self._boot))
 
-    def _began_ms(self, now_ms: int) -> int:
+    def _boot_time_ms(self, now_ms: int) -> int:
         return now_ms - self._up_ns() // 1_000_000
 
 

@@ -96,7 +96,7 @@ def open_journal(disk: Disk, salt: int) -> tuple[Journal, Recovery]:
         if NAME in names:
             generation, recovery = _open_existing(disk, salt)
         else:
-            generation = _begin(disk, salt)
+            generation = _install_generation(disk, salt)
             recovery = Recovery(1, None, [], 0)
         return Journal(disk, generation, salt), recovery
     except BaseException:
@@ -216,7 +216,7 @@ class Journal:
             if self._usable:
                 self.sync()
                 with self._writing, self._guarded():
-                    if self._generation.is_exposed:
+                    if self._generation.needs_durability_marker:
                         self._generation.write([])
                 self.sync()
         finally:
@@ -276,7 +276,7 @@ def _open_existing(disk: Disk, salt: int) -> tuple[Generation, Recovery]:
             _make_durable(disk, file, replay, generation)
         else:
             old = generation
-            generation = _begin(disk, salt, replay, generation)
+            generation = _install_generation(disk, salt, replay, generation)
             old.close()
     except BaseException:
         file.close()
@@ -300,7 +300,9 @@ def _make_durable(disk: Disk, file: DiskFile, replay: Replay, generation: Genera
         disk.sync_directory()
 
 
-def _begin(disk: Disk, salt: int, replay: Replay | None = None, old: Generation | None = None) -> Generation:
+def _install_generation(
+    disk: Disk, salt: int, replay: Replay | None = None, old: Generation | None = None
+) -> Generation:
     """Durably creates a journal file and returns it: empty, or with the content of a replayed ``old`` generation."""
     number = 1
     sequence = 0

@@ -213,14 +213,14 @@ class BatchReader:
             CorruptionError: its checksums match, but its fields are inconsistent.
         """
         seed, offset, sequence, previous = self.position
-        header = decode_batch_head(self._take(offset, self._head_size), self._head)
+        header = decode_batch_head(self._read_buffered(offset, self._head_size), self._head)
         if header is None or header.offset != offset:
             raise BadBatchError(offset, "no valid batch starts here")
         start = offset + self._head_size
         end = start + header.size
         if end > self._stop:
             raise BadBatchError(offset, "the file ends inside a batch")
-        body = self._take(start, header.size)
+        body = self._read_buffered(start, header.size)
         if xxh3_64_intdigest(body, previous) != header.body:
             raise BadBatchError(offset, "a batch fails its checksum")
         # The checksums match, so a problem from here on cannot be a torn write.
@@ -236,7 +236,7 @@ class BatchReader:
         self.durable = header.durable
         return records
 
-    def _take(self, offset: int, size: int) -> memoryview:
+    def _read_buffered(self, offset: int, size: int) -> memoryview:
         """Returns ``size`` bytes at ``offset``, or fewer at the end of the file, through a read-ahead buffer."""
         begin = offset - self._window_at
         if begin < 0 or begin + size > len(self._window):

@@ -44,7 +44,7 @@ class Generation:
         self.durable = durable
         self._file = file
         self._recorded = recorded
-        self._said = durable
+        self._declared_durable = durable
 
     @classmethod
     def create(cls, disk: Disk, number: int, salt: int, sequence: int, snapshot: bytes | None) -> Generation:
@@ -72,9 +72,9 @@ class Generation:
         return cls(file, head, position if snapshot is None else skip_snapshot(position))
 
     @property
-    def is_exposed(self) -> bool:
+    def needs_durability_marker(self) -> bool:
         """Whether no batch marks the last record as durable yet, so that its corruption would look like a torn tail."""
-        return self._recorded > self._said
+        return self._recorded > self._declared_durable
 
     def write(self, records: Sequence[bytes]) -> None:
         """Appends a batch. It is in the page cache when this method returns, and so survives the end of the process."""
@@ -85,7 +85,7 @@ class Generation:
         if records:
             self._recorded = position.offset
         self.position = position
-        self._said = durable
+        self._declared_durable = durable
 
     def copy(self, old: Generation, position: Position, path: bytes) -> Position:
         """Appends the batches of ``old`` that start at ``position``, and returns the position after them in ``old``.

@@ -92,12 +92,12 @@ class Replay:
                     self.records += records
                     self.recorded = batches.position.offset
         except BadBatchError as error:
-            later = self._find_later(error.at)
+            later = self._find_proof_of_durability(error.at)
             if later is not None:
                 problem = f"{error.what}, and a later batch begins at byte {later}: it was damaged after it was written"
                 raise corrupt(self._path, error.at, problem) from None
 
-    def _find_later(self, bad_offset: int) -> int | None:
+    def _find_proof_of_durability(self, bad_offset: int) -> int | None:
         """Returns the offset of a valid batch header that marks the batch at ``bad_offset`` as durable, or None.
 
         Other valid headers can follow the invalid batch too: from batches written since the same sync, from stale

@@ -44,37 +44,37 @@ class PartSums(msgspec.Struct, frozen=True, array_like=True):
     sums: bytes
 
 
-class _Summing:
+class _BlockChecksummer:
     """Incrementally computes the checksums of a whole file and of each of its blocks."""
 
     def __init__(self) -> None:
         self._size = 0
-        self._all = xxh3_64()
+        self._file_hasher = xxh3_64()
         self._sums = bytearray()
         self._block = xxh3_64()
-        self._left = BLOCK_BYTES
+        self._block_bytes_left = BLOCK_BYTES
 
     def add(self, data: bytes | memoryview) -> None:
         view = memoryview(data)
         self._size += len(view)
-        self._all.update(view)
+        self._file_hasher.update(view)
         while view:
-            chunk = view[: self._left]
-            view = view[self._left :]
+            chunk = view[: self._block_bytes_left]
+            view = view[self._block_bytes_left :]
             self._block.update(chunk)
-            self._left -= len(chunk)
-            if not self._left:
+            self._block_bytes_left -= len(chunk)
+            if not self._block_bytes_left:
                 self._end_block()
 
     def _end_block(self) -> None:
         self._sums += self._block.digest()
         self._block = xxh3_64()
-        self._left = BLOCK_BYTES
+        self._block_bytes_left = BLOCK_BYTES
 
     def end(self) -> PartSums:
-        if self._left < BLOCK_BYTES:
+        if self._block_bytes_left < BLOCK_BYTES:
             self._end_block()
-        return PartSums(self._size, self._all.digest(), BLOCK_BYTES, bytes(self._sums))
+        return PartSums(self._size, self._file_hasher.digest(), BLOCK_BYTES, bytes(self._sums))
 
 
 class CheckedWriter:
@@ -89,7 +89,7 @@ class CheckedWriter:
 
     def __init__(self, path: bytes, disk: DiskBudget | None = None) -> None:
         self._part = PartWriter(path, disk=disk)
-        self._summing = _Summing()
+        self._checksummer = _BlockChecksummer()
         self._disk = disk
 
     @property
@@ -100,7 +100,7 @@ class CheckedWriter:
     def write(self, data: bytes | memoryview) -> None:
         """Appends all of ``data``."""
         self._part.write(data)
-        self._summing.add(data)
+        self._checksummer.add(data)
 
     def finish(self, target: bytes, size: int, check: bytes) -> None:
         """Verifies the file, renames it to ``target``, replacing any existing file, and writes its checksums.
@@ -111,7 +111,7 @@ class CheckedWriter:
             CorruptionError: the written bytes do not match ``size`` and ``check``.
             MrcoreError: the file cannot be written.
         """
-        sums = self._summing.end()
+        sums = self._checksummer.end()
         if (sums.size, sums.check) != (size, check):
             self.abandon()
             raise CorruptionError(f"corrupt part: {shown(target)}: its {size} bytes were damaged in transfer")
@@ -159,7 +159,7 @@ def link_checked(source: bytes, target: bytes, size: int, check: bytes) -> None:
         InputError: the file cannot be read.
         MrcoreError: the target cannot be created.
     """
-    checksummer = _Summing()
+    checksummer = _BlockChecksummer()
     for piece in pieces_of_part(source):
         checksummer.add(piece)
     sums = checksummer.end()

@@ -19,7 +19,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-_NAMES = {b"t": b"\t", b"n": b"\n", b"r": b"\r"}
+_ESCAPES = {b"t": b"\t", b"n": b"\n", b"r": b"\r"}
 
 
 def write_documents(path: bytes, names: Iterable[bytes]) -> None:
@@ -52,4 +52,4 @@ def unescape(path: bytes) -> bytes:
     """Returns a name, or a field of a line, without its escapes."""
     if b"\\" not in path:
         return path
-    return re.sub(rb"(?s)\\(.)", lambda match: _NAMES.get(match[1], match[1]), path)
+    return re.sub(rb"(?s)\\(.)", lambda match: _ESCAPES.get(match[1], match[1]), path)

@@ -13,9 +13,9 @@ import stat
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.errors import MrcoreError
-from mrcore.storage.filesystem.files import closing_fd, open_apart, writing
+from mrcore.storage.filesystem.files import closing_fd, open_above_stdio, writing
 from mrcore.storage.filesystem.ownership import open_own_file
-from mrcore.storage.outputs.part_list import beside, read_list
+from mrcore.storage.outputs.part_list import listed_part_path, read_list
 from mrcore.storage.outputs.partfile import copy_part
 
 _MARK_BYTES = 32
@@ -43,7 +43,7 @@ def mark_folder(path: bytes) -> MarkedFolder:
     """
     folder = MarkedFolder(os.path.abspath(path), b"sent-" + os.urandom(8).hex().encode(), os.urandom(_MARK_BYTES))
     marker_path = os.path.join(folder.path, folder.mark)
-    with writing(marker_path), open(marker_path, "xb", opener=open_apart) as file:
+    with writing(marker_path), open(marker_path, "xb", opener=open_above_stdio) as file:
         file.write(folder.content)
     return folder
 
@@ -65,7 +65,7 @@ def move_into(output: bytes, folder: MarkedFolder, mark: os.stat_result) -> bool
     """
     targets: list[bytes] = []
     try:
-        files = [*(beside(output, part) for part in read_list(output)), output]
+        files = [*(listed_part_path(output, part) for part in read_list(output)), output]
         for path in files:
             targets.append(os.path.join(folder.path, os.path.basename(path)))
             _put(path, targets[-1], mark)
@@ -79,12 +79,12 @@ def move_into(output: bytes, folder: MarkedFolder, mark: os.stat_result) -> bool
     return True
 
 
-def is_in(folder: bytes, output: bytes, size: int) -> bool:
+def has_output(folder: bytes, output: bytes, size: int) -> bool:
     """Returns whether a directory has an output and all parts that it lists. Only the sizes are compared."""
     path = os.path.join(folder, output)
     try:
         return os.path.getsize(path) == size and all(
-            os.path.getsize(beside(path, part)) == part.size for part in read_list(path)
+            os.path.getsize(listed_part_path(path, part)) == part.size for part in read_list(path)
         )
     except OSError:
         return False

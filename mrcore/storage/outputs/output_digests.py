@@ -48,7 +48,7 @@ def output_digest(path: bytes) -> bytes:
     """
     leaves = leaves_of(path)
     if leaves:
-        return _top(len(leaves), _levels(leaves)[-1][0])
+        return _digest_of_root(len(leaves), _levels(leaves)[-1][0])
     with reading(path), closing_fd(open_own_file(path)) as fd:
         return _digest_of(_FILE, fd, [(0, os.fstat(fd).st_size)])
 
@@ -66,7 +66,7 @@ def file_digest(path: bytes) -> bytes:
 def tree_root(leaves: Sequence[bytes]) -> bytes:
     """Returns the Merkle tree digest of a sequence of byte strings."""
     hashed = [hashlib.sha256(_LEAF + leaf).digest() for leaf in leaves]
-    return _top(len(hashed), _levels(hashed)[-1][0] if hashed else b"")
+    return _digest_of_root(len(hashed), _levels(hashed)[-1][0] if hashed else b"")
 
 
 def leaves_of(path: bytes) -> list[bytes]:
@@ -112,11 +112,11 @@ def check_slice(path: bytes, partition: int, proof: bytes, digest: bytes) -> Non
         partitions = reader.partitions
         leaf = _digest_of(_LEAF, reader.fileno(), [(0, reader.size)])
     siblings = [proof[offset : offset + DIGEST_BYTES] for offset in range(0, len(proof), DIGEST_BYTES)]
-    if partition >= partitions or _climb(leaf, partition, partitions, siblings) != digest:
+    if partition >= partitions or _digest_from_proof(leaf, partition, partitions, siblings) != digest:
         raise CorruptionError(f"a fetched partition does not match the digest that workers agreed on: {shown(path)}")
 
 
-def _climb(node: bytes, index: int, count: int, siblings: list[bytes]) -> bytes:
+def _digest_from_proof(node: bytes, index: int, count: int, siblings: list[bytes]) -> bytes:
     """Returns the output digest implied by a Merkle proof, or empty bytes if the proof has the wrong length.
 
     ``node`` is the leaf at ``index`` among ``count`` leaves. The list ``siblings`` is consumed.
@@ -127,26 +127,26 @@ def _climb(node: bytes, index: int, count: int, siblings: list[bytes]) -> bytes:
             if not siblings:
                 return b""
             sibling = siblings.pop(0)
-            node = _join(sibling, node) if index & 1 else _join(node, sibling)
+            node = _parent_digest(sibling, node) if index & 1 else _parent_digest(node, sibling)
         index = index >> 1
         count = (count + 1) >> 1
-    return b"" if siblings else _top(partitions, node)
+    return b"" if siblings else _digest_of_root(partitions, node)
 
 
 def _levels(leaves: Sequence[bytes]) -> list[Sequence[bytes]]:
     """Returns the levels of a Merkle tree, from the leaves to the root. An unpaired last node moves up unchanged."""
     levels = [leaves]
     while len(level := levels[-1]) > 1:
-        pairs = [_join(*level[i : i + 2]) for i in range(0, len(level) - 1, 2)]
+        pairs = [_parent_digest(*level[i : i + 2]) for i in range(0, len(level) - 1, 2)]
         levels.append(pairs + list(level[len(level) & ~1 :]))
     return levels
 
 
-def _join(left: bytes, right: bytes) -> bytes:
+def _parent_digest(left: bytes, right: bytes) -> bytes:
     return hashlib.sha256(_NODE + left + right).digest()
 
 
-def _top(partitions: int, root: bytes) -> bytes:
+def _digest_of_root(partitions: int, root: bytes) -> bytes:
     return hashlib.sha256(_RUNS + _COUNT.pack(partitions) + root).digest()
 
 

@@ -16,7 +16,7 @@ from typing import Literal
 from mrcore.errors import InputError, OutputExistsError, shown
 from mrcore.storage.filesystem.files import is_file_locked, writing
 from mrcore.storage.filesystem.small_files import read_beginning
-from mrcore.storage.outputs.output_owners import Owners, current_submitter, place_of
+from mrcore.storage.outputs.output_owners import Owners, current_submitter, canonical_location
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -34,7 +34,7 @@ _RESERVED = {
     "state": rb"",
     "view": rb"CURRENT|lock\Z|batch-[0-9]|live-[0-9]",
 }
-_OF_JOB = rb"part-[0-9]|_(work|SUCCESS|identity|manifest\.json)\Z"
+_JOB_FILE_PATTERN = rb"part-[0-9]|_(work|SUCCESS|identity|manifest\.json)\Z"
 
 
 def check_output(path: bytes, kind: Kind | None = None, own: Collection[bytes] = ()) -> None:
@@ -67,7 +67,7 @@ def guard_url(url: bytes, *, claims: bool) -> None:
     """Checks that no other submitter owns a URL. With ``claims``, also records this job's submitter as its owner."""
     if (submitter := current_submitter()) is not None:
         owners = Owners()
-        location = place_of(url)
+        location = canonical_location(url)
         owners.forget_gone(location, submitter)
         (owners.claim if claims else owners.check)(location, submitter)
 
@@ -91,7 +91,7 @@ def check_streams(path: bytes, kind: Kind | None = None, own: Collection[bytes] 
         is_running = _is_running(real_path, existing_kind)
         remedy = "" if is_running else ", or remove that folder if it is not needed"
         raise OutputExistsError(
-            f"the path is {_name(existing_kind, is_running)}: {shown(path)}: choose another location{remedy}"
+            f"the path is {_describe_kind(existing_kind, is_running)}: {shown(path)}: choose another location{remedy}"
         )
     folder, name = os.path.split(real_path)
     while name:
@@ -101,9 +101,9 @@ def check_streams(path: bytes, kind: Kind | None = None, own: Collection[bytes] 
         if existing_kind is not None and (
             (is_running := _is_running(folder, existing_kind)) or re.match(_RESERVED[existing_kind], name)
         ):
-            raise _nested(f"the path is inside {_name(existing_kind, is_running)}", path, folder)
-        if re.match(_OF_JOB, name) and is_job_running(folder):
-            raise _nested("the path is inside a directory that another job writes", path, folder)
+            raise _nested_output_error(f"the path is inside {_describe_kind(existing_kind, is_running)}", path, folder)
+        if re.match(_JOB_FILE_PATTERN, name) and is_job_running(folder):
+            raise _nested_output_error("the path is inside a directory that another job writes", path, folder)
         folder, name = os.path.split(folder)
     for folder in _marked_below(real_path):
         if (
@@ -111,7 +111,7 @@ def check_streams(path: bytes, kind: Kind | None = None, own: Collection[bytes] 
             and (existing_kind := _kind_of(folder)) is not None
             and _is_running(folder, existing_kind)
         ):
-            problem = f"{_name(existing_kind, True)} is inside the path: {shown(folder)} is in {shown(path)}"
+            problem = f"{_describe_kind(existing_kind, True)} is inside the path: {shown(folder)} is in {shown(path)}"
             raise OutputExistsError(f"{problem}: choose a separate location")
 
 
@@ -120,17 +120,17 @@ def is_job_running(folder: bytes) -> bool:
     return is_file_locked(os.path.join(folder, b"_work", b"lock"))
 
 
-def job_is_running(path: bytes, output: str, overwrite: str) -> OutputExistsError:
+def running_job_error(path: bytes, output: str, overwrite: str) -> OutputExistsError:
     """Returns the error for a path that a running job is writing. ``output`` and ``overwrite`` are option names."""
     remedy = f"wait until it finishes and replace its result with {overwrite}, or choose another location with {output}"
     return OutputExistsError(f"another job is writing there: {shown(path)}: {remedy}")
 
 
-def _nested(problem: str, path: bytes, folder: bytes) -> OutputExistsError:
+def _nested_output_error(problem: str, path: bytes, folder: bytes) -> OutputExistsError:
     return OutputExistsError(f"{problem}: {shown(path)} is in {shown(folder)}: choose a location outside it")
 
 
-def _name(kind: Kind, is_running: bool) -> str:
+def _describe_kind(kind: Kind, is_running: bool) -> str:
     return _NAMES[kind].format("running " if is_running else "")
 
 

@@ -65,7 +65,7 @@ def current_submitter() -> Submitter | None:
     return Submitter(*json.loads(value)[1:])
 
 
-def place_of(path: bytes) -> bytes:
+def canonical_location(path: bytes) -> bytes:
     """Returns the canonical form of a local path or URL."""
     if is_url(path):
         return canonical_url(path.decode()).rstrip("/").encode()
@@ -75,7 +75,7 @@ def place_of(path: bytes) -> bytes:
 class Owners:
     """The table of locations and their owners. SQLite errors are raised as MrcoreError.
 
-    A location is ``cluster:NAME`` or a result of :func:`place_of`.
+    A location is ``cluster:NAME`` or a result of :func:`canonical_location`.
 
     Args:
         folder: the state directory of the service. Defaults to that of the service that started this process.
@@ -91,7 +91,7 @@ class Owners:
         with self._transaction() as db:
             conflict = _other_owner(db, place, who.name)
         if conflict is not None and not who.is_admin:
-            raise _not_yours(place, *conflict)
+            raise _other_owner_error(place, *conflict)
 
     def claim(self, location: bytes, submitter: Submitter, *, is_new: bool = False) -> None:
         """Checks a location as :meth:`check` does, and records its owner.
@@ -105,7 +105,7 @@ class Owners:
             if conflict is None or submitter.is_admin:
                 _note_birth(db, location)
         if conflict is not None and not submitter.is_admin:
-            raise _not_yours(location, *conflict)
+            raise _other_owner_error(location, *conflict)
 
     def forget_gone(self, url: bytes, submitter: Submitter) -> None:
         """Removes the rows that would determine the owner of ``url``, if their objects no longer exist.
@@ -148,7 +148,7 @@ class Owners:
         if len(locations) > PRUNED_ABOVE and (gone := [location for location in locations if not _exists(location)]):
             with self._transaction() as db:
                 for location in gone:
-                    _counts(db, location)
+                    _validate_or_delete_row(db, location)
 
     @contextlib.contextmanager
     def _transaction(self) -> Iterator[sqlite3.Connection]:
@@ -179,7 +179,9 @@ def _other_owner(db: sqlite3.Connection, location: bytes, submitter_name: str) -
         return owner_row
     if owner_row is not None and owner_row[0] == location:  # release 0.9.0 may have let others write below it
         return None
-    return next((row for row in _others_below(db, location, submitter_name) if _counts(db, row[0])), None)
+    return next(
+        (row for row in _others_below(db, location, submitter_name) if _validate_or_delete_row(db, row[0])), None
+    )
 
 
 def _others_below(db: sqlite3.Connection, location: bytes, submitter_name: str) -> list[tuple[bytes, str]]:
@@ -192,13 +194,13 @@ def _owner_of(db: sqlite3.Connection, location: bytes) -> tuple[bytes, str] | No
     """Returns the valid (location, owner) row of a location or of its nearest ancestor, or None."""
     while location.strip(b"/"):
         row = db.execute("SELECT owner FROM owners WHERE place = ?", (location,)).fetchone()
-        if row is not None and _counts(db, location):
+        if row is not None and _validate_or_delete_row(db, location):
             return location, row[0]
         location = os.path.dirname(location)
     return None
 
 
-def _counts(db: sqlite3.Connection, location: bytes) -> bool:
+def _validate_or_delete_row(db: sqlite3.Connection, location: bytes) -> bool:
     """Returns whether a location's row is still valid, and deletes the row if the location is gone or was recreated.
 
     A stale row would otherwise apply again once another submitter creates the location.
@@ -213,7 +215,7 @@ def _counts(db: sqlite3.Connection, location: bytes) -> bool:
 
 def _note_birth(db: sqlite3.Connection, location: bytes) -> None:
     """Records the creation time of an owned location, or of the temporary file that will replace it."""
-    born_ns = max(_born_ns(location), _born_ns(_hidden(location)))
+    born_ns = max(_born_ns(location), _born_ns(_temporary_path(location)))
     db.execute("INSERT OR REPLACE INTO births SELECT place, ? FROM owners WHERE place = ?", (born_ns, location))
 
 
@@ -225,7 +227,7 @@ def _born_ns(location: bytes) -> int:
         return 0
 
 
-def _hidden(location: bytes) -> bytes:
+def _temporary_path(location: bytes) -> bytes:
     """Returns the hidden path at which a job writes a file before renaming it to ``location``."""
     folder, name = os.path.split(location)
     return os.path.join(folder, b"." + name + b".mrcore")
@@ -241,7 +243,9 @@ def _exists(location: bytes) -> bool:
             return any(re.match(_OWN_NAMES, entry.name) for entry in entries)
     except FileNotFoundError:
         return (
-            location.startswith(DATASET) or is_url(location) or any(map(os.path.lexists, (_hidden(location), location)))
+            location.startswith(DATASET)
+            or is_url(location)
+            or any(map(os.path.lexists, (_temporary_path(location), location)))
         )
     except OSError:
         return True
@@ -258,7 +262,7 @@ def _is_gone_from_store(location: bytes) -> bool:
     return False
 
 
-def _not_yours(location: bytes, owned_location: bytes, owner: str) -> OutputExistsError:
+def _other_owner_error(location: bytes, owned_location: bytes, owner: str) -> OutputExistsError:
     description = (
         shown(location) if location == owned_location else f"{shown(location)} overlaps with {shown(owned_location)}"
     )

@@ -54,12 +54,12 @@ def part_name(output: bytes, number: int) -> bytes:
     return b"%s.part-%d" % (output, number)
 
 
-def beside(output: bytes, part: FolderPart) -> bytes:
+def listed_part_path(output: bytes, part: FolderPart) -> bytes:
     """Returns the path of a part, which is in the same directory as its list ``output``."""
     return os.path.join(os.path.dirname(output), part.name)
 
 
-def is_as_written(path: bytes, size: int, check: int) -> bool:
+def is_output_intact(path: bytes, size: int, check: int) -> bool:
     """Reads a task output and any parts that it lists, and returns whether all sizes and checksums match.
 
     Args:
@@ -68,6 +68,6 @@ def is_as_written(path: bytes, size: int, check: int) -> bool:
     try:
         if os.path.getsize(path) != size or file_check(path) != (size, f"{check:016x}"):
             return False
-        return all(file_check(beside(path, part)) == (part.size, part.check) for part in read_list(path))
+        return all(file_check(listed_part_path(path, part)) == (part.size, part.check) for part in read_list(path))
     except (OSError, InputError):
         return False

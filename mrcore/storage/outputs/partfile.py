@@ -11,7 +11,7 @@ from mrcore.kernels.system.process import finish_writeback, start_writeback
 from mrcore.storage.filesystem.files import (
     WRITEBACK_BYTES,
     is_sync_due,
-    open_apart,
+    open_above_stdio,
     reading,
     sync_output,
     write_error,
@@ -46,10 +46,10 @@ class PartWriter:
         self._check = xxh3_64()
         self._sync = sync
         self._disk = disk
-        self._taken = 0
-        self._sent = 0  # writeback was started up to this offset
+        self._reserved_bytes = 0
+        self._writeback_offset = 0  # writeback was started up to this offset
         with writing(path):
-            self._file = open(path, "xb", buffering=0, opener=open_apart)  # noqa: SIM115 - closed in __exit__
+            self._file = open(path, "xb", buffering=0, opener=open_above_stdio)  # noqa: SIM115 - closed in __exit__
 
     @property
     def check(self) -> str:
@@ -61,16 +61,16 @@ class PartWriter:
         self._check.update(data)
         view = memoryview(data)
         self.size += len(view)
-        if self._disk is not None and self.size > self._taken:
-            self._taken += self._disk.take(self.size - self._taken, self.path)
+        if self._disk is not None and self.size > self._reserved_bytes:
+            self._reserved_bytes += self._disk.take(self.size - self._reserved_bytes, self.path)
         try:
             while view:
                 view = view[self._file.write(view) :]
         except OSError as error:
             raise write_error(self.path, error) from error
-        if self._sync and self.size - self._sent >= WRITEBACK_BYTES and is_sync_due():
-            start_writeback(self._file.fileno(), self._sent, self.size - self._sent)
-            self._sent = self.size
+        if self._sync and self.size - self._writeback_offset >= WRITEBACK_BYTES and is_sync_due():
+            start_writeback(self._file.fileno(), self._writeback_offset, self.size - self._writeback_offset)
+            self._writeback_offset = self.size
 
     def __enter__(self) -> PartWriter:
         return self
@@ -88,7 +88,7 @@ class PartWriter:
             if kind is not None:
                 os.unlink(self.path)
             if self._disk is not None:
-                self._disk.give(self._taken - (self.size if kind is None else 0))
+                self._disk.give(self._reserved_bytes - (self.size if kind is None else 0))
 
 
 def copy_part(path: bytes, target: bytes) -> None:

@@ -63,25 +63,25 @@ BUILT_IN = {
 """The factory for each scheme, as ``module.name`` in this package. All other schemes go to fsspec."""
 # A store older than this is recreated when access is denied, because its credentials may have been renewed.
 STALE_S = 5.0
-TELL_S = 5.0  # the delay before the first progress message about a listing; it then doubles
-OUTAGE_TELL_S = 10.0  # notify the user after failing for this long, at most once a minute
+LISTING_NOTICE_S = 5.0  # the delay before the first progress message about a listing; it then doubles
+OUTAGE_NOTICE_S = 10.0  # notify the user after failing for this long, at most once a minute
 GUARD_S = 1.0  # after failing for this long, a request is retried only if its guard allows it
 
 _lock = threading.Lock()
 _stores: dict[str, tuple[Store, float]] = {}  # prefix -> (store, creation time)
-_made_in: tuple[int, dict[str, str]] = 0, {}  # the process ID and environment for which the stores were created
-_outage_told_at: dict[str, float] = {}  # by root
+_cache_context: tuple[int, dict[str, str]] = 0, {}  # the process ID and environment for which the stores were created
+_outage_reported_at: dict[str, float] = {}  # by root
 _retried_at: dict[str, float] = {}  # by root
 
 
 def refresh() -> None:
     """Drops cached stores after a fork or an environment change. Call it before listing or opening an output."""
-    global _made_in, _lock
-    if _made_in[0] != os.getpid():
+    global _cache_context, _lock
+    if _cache_context[0] != os.getpid():
         _lock = threading.Lock()
-    if _made_in != (context := (os.getpid(), dict(os.environ))):
+    if _cache_context != (context := (os.getpid(), dict(os.environ))):
         _stores.clear()
-        _made_in = context
+        _cache_context = context
 
 
 def store_of(url: str) -> Store:
@@ -91,7 +91,7 @@ def store_of(url: str) -> Store:
         UsageError: the scheme is unknown, a library is missing, or a setting is invalid.
         InputError: there are no credentials.
     """
-    return _ask(url, lambda store, key: store, is_request=False)
+    return _call_store(url, lambda store, key: store, is_request=False)
 
 
 def _store(url: str, *, renew: bool = False) -> tuple[Store, float]:
@@ -99,7 +99,7 @@ def _store(url: str, *, renew: bool = False) -> tuple[Store, float]:
 
     With ``renew``, a store older than ``STALE_S`` is recreated.
     """
-    if _made_in[0] != os.getpid():
+    if _cache_context[0] != os.getpid():
         refresh()
     (prefix, settings) = settings_of(url)
     root = split_url(url)[0]
@@ -133,7 +133,7 @@ def _factory_of(url: str) -> Factory:
     return getattr(importlib.import_module(f"{__package__}.{module}"), name)  # type: ignore[no-any-return]
 
 
-def _ask(
+def _call_store(
     url: str,
     work: Callable[[Store, str], T],
     *,
@@ -188,8 +188,8 @@ def _before_retry(
     """
     root = split_url(url)[0]
     _retried_at[root] = time.monotonic()
-    if notifies and failing_s >= OUTAGE_TELL_S and time.monotonic() - _outage_told_at.get(root, -60.0) >= 60:
-        _outage_told_at[root] = time.monotonic()
+    if notifies and failing_s >= OUTAGE_NOTICE_S and time.monotonic() - _outage_reported_at.get(root, -60.0) >= 60:
+        _outage_reported_at[root] = time.monotonic()
         note(f"{shown(root)}: {failure.what}, for {failing_s:.0f} s: trying again")
     if guard is not None and failing_s >= GUARD_S:
         guard()
@@ -271,7 +271,7 @@ def head(url: str, *, writes: bool = False) -> StoredObject | None:
     Args:
         writes: whether the URL is an output, so that errors are ``OutputExistsError`` instead of ``InputError``.
     """
-    info = _ask(url, lambda store, key: store.head(key), writes=writes)
+    info = _call_store(url, lambda store, key: store.head(key), writes=writes)
     return None if info is None else _object(split_url(url)[0], info)._replace(url=url)
 
 
@@ -296,10 +296,10 @@ def list_folder(
                 return
 
     if most is not None or threading.current_thread() is not threading.main_thread():
-        _ask(url, work, writes=writes)
+        _call_store(url, work, writes=writes)
         return objects
-    request = Request(lambda: _ask(url, work, writes=writes))
-    seconds = TELL_S
+    request = Request(lambda: _call_store(url, work, writes=writes))
+    seconds = LISTING_NOTICE_S
     try:
         while not request.wait(seconds):
             note(f"still listing {shown(url)}" + (f": {len(objects):,} objects so far" if objects else ""))
@@ -320,7 +320,7 @@ def read_range(stored_object: StoredObject, start: int, stop: int, buffer: Buffe
         return store.read_into(key, stored_object.version, start, memoryview(buffer)[: stop - start])
 
     try:
-        data = memoryview(_ask(stored_object.url, read, is_known=True))
+        data = memoryview(_call_store(stored_object.url, read, is_known=True))
     except InputError as error:
         if stored_object.url in str(error) or shown(stored_object.url) in str(error):
             raise
@@ -344,7 +344,7 @@ def read_small(stored_object: StoredObject, size_max: int) -> bytes:
 
 def check_writable(url: str) -> None:
     """Raises UsageError if the store of a URL is read-only."""
-    if type(_ask(url, lambda store, key: store, writes=True, is_request=False)).put is Store.put:
+    if type(_call_store(url, lambda store, key: store, writes=True, is_request=False)).put is Store.put:
         scheme = url.partition("://")[0]
         remedy = "write to s3://, gs://, az://, hdfs:// or a local path"
         raise UsageError(f"output is in a read-only store: {shown(url)}: mrcore only reads {scheme}://: {remedy}")
@@ -352,7 +352,7 @@ def check_writable(url: str) -> None:
 
 def check_put(url: str) -> None:
     """Raises OutputExistsError if writing to a URL is not permitted. The object itself is not changed."""
-    _ask(url, lambda store, key: store.check_put(key), writes=True)
+    _call_store(url, lambda store, key: store.check_put(key), writes=True)
 
 
 def put(url: str, source: BinaryIO | bytes, *, guard: Callable[[], None] | None = None) -> None:
@@ -367,12 +367,12 @@ def put(url: str, source: BinaryIO | bytes, *, guard: Callable[[], None] | None 
         file.seek(0)
         store.put(key, file)
 
-    _ask(url, work, writes=True, is_known=True, guard=guard)
+    _call_store(url, work, writes=True, is_known=True, guard=guard)
 
 
 def sends_conditions(url: str) -> bool:
     """Whether :func:`put_new` is one atomic request. With ``only_writer``, S3 gets a HEAD and a plain PUT instead."""
-    return _ask(url, lambda store, key: getattr(store, "sends_conditions", True), writes=True, is_request=False)
+    return _call_store(url, lambda store, key: getattr(store, "sends_conditions", True), writes=True, is_request=False)
 
 
 def put_new(url: str, data: bytes, *, is_fence: bool = False) -> bool:
@@ -387,7 +387,7 @@ def put_new(url: str, data: bytes, *, is_fence: bool = False) -> bool:
         if head(url, writes=True) is None:
             put(url, data)
             return True
-    elif _ask(url, lambda store, key: store.put_new(key, data), writes=True):
+    elif _call_store(url, lambda store, key: store.put_new(key, data), writes=True):
         return True
     try:
         with suppress_denial():
@@ -402,23 +402,25 @@ def put_new(url: str, data: bytes, *, is_fence: bool = False) -> bool:
 
 def put_new_file(url: str, file: BinaryIO) -> bool:
     """Creates an object of any size unless it exists, and returns whether it did. Only S3 has this method."""
-    return bool(_ask(url, lambda store, key: store.put_new_file(key, file), writes=True))  # type: ignore[attr-defined]
+    return bool(_call_store(url, lambda store, key: store.put_new_file(key, file), writes=True))  # type: ignore[attr-defined]
 
 
 def move(url: str, to: str, *, guard: Callable[[], None] | None = None) -> None:
     """Moves an object within its store, possibly leaving the source in place. For ``guard``, see :func:`put`."""
-    _ask(to, lambda store, key: store.move(split_url(url)[1], key), writes=True, guard=guard)
+    _call_store(to, lambda store, key: store.move(split_url(url)[1], key), writes=True, guard=guard)
 
 
 def write_with(url: str, work: Callable[[Store, str], T], *, guard: Callable[[], None] | None = None) -> T:
     """Calls a function with the store and the key of a URL, with the retries and the errors of :func:`put`."""
-    return _ask(url, work, writes=True, guard=guard)
+    return _call_store(url, work, writes=True, guard=guard)
 
 
 def delete(urls: Sequence[str], *, guard: Callable[[], None] | None = None) -> None:
     """Deletes objects under one prefix, if they exist. For ``guard``, see :func:`put`."""
     if urls:
-        _ask(urls[0], lambda store, key: store.delete([split_url(url)[1] for url in urls]), writes=True, guard=guard)
+        _call_store(
+            urls[0], lambda store, key: store.delete([split_url(url)[1] for url in urls]), writes=True, guard=guard
+        )
 
 
 # ---- other machines -----------------------------------------------------------------------------
@@ -439,7 +441,7 @@ def variable_for_workers(urls: Iterable[str]) -> dict[str, str]:
     for url in urls:
         (prefix, settings) = settings_of(url)
         scheme = url.partition("://")[0]
-        shared = _ask(url, functools.partial(_settings_for_workers, settings), is_request=False)
+        shared = _call_store(url, functools.partial(_settings_for_workers, settings), is_request=False)
         prefixes[prefix] = encode_settings(shared)
         if scheme in registered:
             schemes[scheme] = registered[scheme]

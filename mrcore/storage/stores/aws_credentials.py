@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from mrcore.storage.stores.base import StoreSettings
     from mrcore.storage.stores.retries import RetryPolicy
 
-ASK_S = 1.0  # the shortest time between two requests for credentials
+REFRESH_INTERVAL_MIN_S = 1.0  # the shortest time between two requests for credentials
 _MARGIN_S = 2.0  # time for a request to reach the store before its keys expire
 _LIFETIME_MAX_S = 24 * 3600
 _KEYS = ("access_key_id", "secret_access_key", "session_token")
@@ -35,8 +35,8 @@ _FILES = {"AWS_CONFIG_FILE": "~/.aws/config", "AWS_SHARED_CREDENTIALS_FILE": "~/
 _SET_FOR_WORKERS = r"MRCORE_|PYTHON|PYTEST_|RAY_|DASK_|.*_NUM_THREADS|.*MALLOC_"
 # The second comes from a gateway's error page in front of STS.
 _BUSY_CODES = ("IDPCommunicationError", "ResponseParserError")
-_CHECK = "check them with aws sts get-caller-identity, or log in again"
-_NONE = (
+_CHECK_CREDENTIALS_REMEDY = "check them with aws sts get-caller-identity, or log in again"
+_NO_CREDENTIALS_MESSAGE = (
     "no credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; for a public bucket add "
     "--store PREFIX,anonymous (anonymous=True); to send the driver's credentials to workers, add forward (forward=True)"
 )
@@ -92,7 +92,7 @@ def open_session(profile: str | None) -> Any:
     return session
 
 
-class _Answer(NamedTuple):
+class _ChainResult(NamedTuple):
     """The latest result of botocore's provider chain.
 
     ``failure`` is set if the keys have expired and the credential service is busy or down.
@@ -158,32 +158,32 @@ class AwsAccess:
     def _renew(self) -> None:
         """Loads keys from the machine-wide cache, which refreshes them if stale. Raises TransientError in an outage."""
         self._topic = aws_topic("credentials", self._profile)
-        entry = cached(self._topic, self._next_answer)
-        result = _Answer(*entry.value)
+        entry = cached(self._topic, self._refresh_cache_entry)
+        result = _ChainResult(*entry.value)
         self.source = result.source
         if result.failure:
-            raise TransientError(result.failure, _CHECK, is_unreachable=result.is_unreachable)
+            raise TransientError(result.failure, _CHECK_CREDENTIALS_REMEDY, is_unreachable=result.is_unreachable)
         self._keys = Keys(*result.keys)
         self._expires_at = result.expires_at
         self._renew_at = entry.stale_at
 
-    def _next_answer(self, stale: Any) -> tuple[_Answer, float]:
+    def _refresh_cache_entry(self, stale: Any) -> tuple[_ChainResult, float]:
         """Returns new credentials and the seconds to cache them. On a failure, keeps the old keys until they expire."""
-        result = _Answer(*stale) if stale else _Answer(self._keys, expires_at=self._expires_at)
+        result = _ChainResult(*stale) if stale else _ChainResult(self._keys, expires_at=self._expires_at)
         try:
-            result = _ask_chain(self._profile, has_worked=bool(result.keys[0]))
+            result = _query_provider_chain(self._profile, has_worked=bool(result.keys[0]))
         except TransientError as error:
             if now_s() >= result.expires_at:
                 result = result._replace(failure=error.what, is_unreachable=error.is_unreachable)
         except (PermissionError, UsageError):
             if now_s() >= result.expires_at:
                 raise
-        return result, max(ASK_S, (result.expires_at - now_s()) / 2)
+        return result, max(REFRESH_INTERVAL_MIN_S, (result.expires_at - now_s()) / 2)
 
     def credentials_for_obstore(self) -> dict[str, Any]:
         """Returns the current keys, as obstore's credential providers do."""
         key, secret, token = self.keys()
-        soon = datetime.datetime.now(datetime.UTC) + datetime.timedelta(seconds=ASK_S)
+        soon = datetime.datetime.now(datetime.UTC) + datetime.timedelta(seconds=REFRESH_INTERVAL_MIN_S)
         expires_at = None if self._renew_at == math.inf else soon
         return {"access_key_id": key, "secret_access_key": secret, "token": token, "expires_at": expires_at}
 
@@ -194,7 +194,7 @@ class AwsAccess:
         return shared._replace(options={**shared.options, **self.keys()._asdict()})
 
 
-def _ask_chain(profile_name: str | None, *, has_worked: bool) -> _Answer:
+def _query_provider_chain(profile_name: str | None, *, has_worked: bool) -> _ChainResult:
     """Returns credentials from botocore's provider chain, or raises TransientError or PermissionError.
 
     ``has_worked`` means that the chain returned keys earlier, so that missing credentials indicate an outage.
@@ -213,14 +213,14 @@ def _ask_chain(profile_name: str | None, *, has_worked: bool) -> _Answer:
         raise _chain_error(error, f"cannot get the credentials of {owner}", has_worked=has_worked) from None
     if frozen is None:
         if has_worked or _is_metadata_service_busy(session):
-            raise TransientError("the instance metadata service gives no credentials", _CHECK)
-        raise PermissionError(_NONE)
+            raise TransientError("the instance metadata service gives no credentials", _CHECK_CREDENTIALS_REMEDY)
+        raise PermissionError(_NO_CREDENTIALS_MESSAGE)
     lifetime_s = math.inf
     # The expiry time is not public, so find it by bisecting on refresh_needed().
     if isinstance(credentials, RefreshableCredentials):
         lifetime_s = bisect.bisect(range(1, _LIFETIME_MAX_S), False, key=credentials.refresh_needed)
     keys = Keys(frozen.access_key, frozen.secret_key, frozen.token)
-    return _Answer(keys, f"{credentials.method} ({owner})", now_s() + lifetime_s - _MARGIN_S)
+    return _ChainResult(keys, f"{credentials.method} ({owner})", now_s() + lifetime_s - _MARGIN_S)
 
 
 def _chain_error(error: Exception, problem: str, *, has_worked: bool) -> OSError:
@@ -244,8 +244,8 @@ def _chain_error(error: Exception, problem: str, *, has_worked: bool) -> OSError
         has_no_response = not status and (has_worked or "custom-process" not in str(error))
     problem += f": {status} {code}" if status else f": {code}"
     if has_no_response or code in _BUSY_CODES or isinstance(error_for(status, code), TransientError):
-        return TransientError(problem, _CHECK, is_unreachable=has_no_response and not has_worked)
-    return PermissionError(f"{problem}: {_CHECK}")
+        return TransientError(problem, _CHECK_CREDENTIALS_REMEDY, is_unreachable=has_no_response and not has_worked)
+    return PermissionError(f"{problem}: {_CHECK_CREDENTIALS_REMEDY}")
 
 
 def _is_metadata_service_busy(session: Any) -> bool:

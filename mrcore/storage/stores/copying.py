@@ -35,7 +35,7 @@ def move_in_store(source: StoredObject, to: str, threads: int = 1, guard: Callab
     except OutputExistsError as error:
         if not isinstance(error.__context__, RefusalError | NotImplementedError):
             raise
-        refusal = _answer_in(error)
+        refusal = _store_message(error)
     else:
         return ""
     # Servers and gateways have their own size limits, and no common error code for them. Try the smallest ranges.
@@ -56,10 +56,10 @@ def _copy_in_ranges(source: StoredObject, to: str, limit: int, threads: int, gua
     except OutputExistsError as error:
         if isinstance(error, StoreUnavailableError) or not isinstance(error.__context__, OSError):
             raise
-        return f"UploadPartCopy: {_answer_in(error)}"
+        return f"UploadPartCopy: {_store_message(error)}"
 
 
-def _answer_in(error: OutputExistsError) -> str:
+def _store_message(error: OutputExistsError) -> str:
     """Returns the store's own message from a write error, without the URL or secrets."""
     cause = error.__context__
     return without_secrets(cause.answer if isinstance(cause, RefusalError) else str(cause) or "not implemented")

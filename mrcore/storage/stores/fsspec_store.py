@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-_SIGNS_OF_CHANGE = (
+_VERSION_FIELDS = (
     "ETag", "etag", "sha", "xet_hash", "content_hash", "md5Checksum", "mtime", "modify", "modified",
     "modificationTime", "last_modified", "LastModified", "timeModified",
 )  # fmt: skip
@@ -47,7 +47,7 @@ class FsspecStore(Store):
         self._retries = RetryPolicy({name: self.options.pop(name) for name in names if name in self.options})
         self._lock = contextlib.nullcontext() if self._is_async else threading.Lock()
         self._system: Any = None
-        self._top = ""  # the path of the root
+        self._root_path = ""  # the path of the root
 
     def connect(self, **more: Any) -> Any:
         """Returns a new fsspec file system, created with the store's options and any extra keyword arguments."""
@@ -59,7 +59,7 @@ class FsspecStore(Store):
         except (TypeError, ValueError) as error:
             remedy = "check the options and the URL, or upgrade fsspec"
             raise UsageError(f"invalid options for {shown(self.root)}: {error}: {remedy}") from None
-        self._top = path.removesuffix("x")
+        self._root_path = path.removesuffix("x")
         return system
 
     def ask(self, work: Callable[[Any], T]) -> T:
@@ -87,7 +87,7 @@ class FsspecStore(Store):
     def details(self, key: str) -> Mapping[str, Any] | None:
         """Returns fsspec's ``info`` for a file or directory, or None if it does not exist."""
         try:
-            return self.ask(lambda system: system.info(self._top + key))  # type: ignore[no-any-return]
+            return self.ask(lambda system: system.info(self._root_path + key))  # type: ignore[no-any-return]
         except (FileNotFoundError, NotADirectoryError):
             return None
 
@@ -98,8 +98,8 @@ class FsspecStore(Store):
         pending_dirs = [prefix]
         while pending_dirs:
             folder = pending_dirs.pop()
-            for entry in self.ask(lambda system, folder=folder: system.ls(self._top + folder, detail=True)):  # type: ignore[misc]
-                if entry["name"].strip("/") == (self._top + folder).strip("/"):  # the directory's own marker
+            for entry in self.ask(lambda system, folder=folder: system.ls(self._root_path + folder, detail=True)):  # type: ignore[misc]
+                if entry["name"].strip("/") == (self._root_path + folder).strip("/"):  # the directory's own marker
                     continue
                 key = folder + entry["name"].rstrip("/").rpartition("/")[2]
                 if entry["type"] == "directory" and deep:
@@ -116,20 +116,20 @@ class FsspecStore(Store):
     def read(self, key: str, version: str, start: int, stop: int) -> bytes:
         """Returns a byte range of a file. fsspec has no conditional reads, so the version is checked afterwards."""
         try:
-            data = self.ask(lambda system: self.fetch(system, self._top + key, start, stop))
+            data = self.ask(lambda system: self.fetch(system, self._root_path + key, start, stop))
         except TransientError:
             raise
         except Exception:
-            self._check(key, version)
+            self._check_version(key, version)
             raise
-        self._check(key, version)
+        self._check_version(key, version)
         return data
 
     def fetch(self, system: Any, path: str, start: int, stop: int) -> bytes:
         """Returns a range of a file."""
         return system.cat_file(path, start=start, end=stop)  # type: ignore[no-any-return]
 
-    def _check(self, key: str, version: str) -> None:
+    def _check_version(self, key: str, version: str) -> None:
         """Raises InputError if a file was deleted or no longer has this version."""
         if (current := self.head(key)) is None:
             raise InputError("it was deleted")
@@ -143,7 +143,7 @@ def _info(key: str, details: Mapping[str, Any]) -> ObjectInfo | None:
         return None
     if details.get("size") is None:
         raise OSError("the file system does not report the size: download the file first")
-    version_tag = next((str(details[name]).strip('"') for name in _SIGNS_OF_CHANGE if details.get(name)), "")
+    version_tag = next((str(details[name]).strip('"') for name in _VERSION_FIELDS if details.get(name)), "")
     return ObjectInfo(key, int(details["size"]), version_tag and f"{version_tag}, {details['size']} bytes")
 
 
@@ -160,8 +160,10 @@ class Sftp(FsspecStore):
             raise UsageError(
                 f"the installed fsspec cannot check the host key of {shown(root)}: pip install --upgrade fsspec"
             )
-        self._seconds = read_timeout(self.options)
-        self._files = [str(self.options.pop("known_hosts"))] if "known_hosts" in self.options else _KNOWN_HOSTS
+        self._timeout_s = read_timeout(self.options)
+        self._known_hosts_files = (
+            [str(self.options.pop("known_hosts"))] if "known_hosts" in self.options else _KNOWN_HOSTS
+        )
         # Otherwise paramiko also prints the errors that it raises.
         if not (log := logging.getLogger("paramiko")).handlers:
             log.addHandler(logging.NullHandler())
@@ -175,7 +177,9 @@ class Sftp(FsspecStore):
         import paramiko
 
         configured = fsspec.config.conf.get("sftp", {}) | fsspec.config.conf.get("ssh", {}) | self.options
-        more = {name: configured.get(name, self._seconds) for name in ("timeout", "banner_timeout", "channel_timeout")}
+        more = {
+            name: configured.get(name, self._timeout_s) for name in ("timeout", "banner_timeout", "channel_timeout")
+        }
         if configured.get("host_key_policy", "reject") == "reject":
             check = {"missing_host_key": lambda _, client, host, key: self._check_host(host, key)}
             more["host_key_policy"] = type("KnownHosts", (paramiko.MissingHostKeyPolicy,), check)
@@ -188,7 +192,7 @@ class Sftp(FsspecStore):
             raise PermissionError(f"the login was refused: {remedy}") from None
         except OSError as error:
             raise ConnectionError(error.strerror or str(error)) from None
-        system.ftp.get_channel().settimeout(self._seconds)
+        system.ftp.get_channel().settimeout(self._timeout_s)
         return system
 
     def _check_host(self, host: str, key: Any) -> None:
@@ -199,14 +203,16 @@ class Sftp(FsspecStore):
         import paramiko
 
         names = []
-        for path in map(os.path.expanduser, self._files):
+        for path in map(os.path.expanduser, self._known_hosts_files):
             with contextlib.suppress(OSError), open(path, errors="replace") as file:
                 names += [name for row in map(str.split, file) if key.get_base64() in row for name in row[0].split(",")]
         hashed = [paramiko.HostKeys.hash_host(host, name) if name.startswith("|1|") else host for name in names]
         if "@revoked" in names or not any(map(str.__eq__, names, hashed)):
             name, _, port = host[1:].partition("]:") if host.startswith("[") else (host, "", "22")
             problem = f"the host key of {shown(self.root)} is unknown, changed or revoked: {key.fingerprint}"
-            raise UsageError(f"{problem}: if you trust this key, run: ssh-keyscan -p {port} {name} >> {self._files[0]}")
+            raise UsageError(
+                f"{problem}: if you trust this key, run: ssh-keyscan -p {port} {name} >> {self._known_hosts_files[0]}"
+            )
 
     def fetch(self, system: Any, path: str, start: int, stop: int) -> bytes:
         """Returns a range of a file, using pipelined requests. ``cat_file`` would wait for each 32 KiB."""

@@ -52,7 +52,7 @@ _PIECE_BYTES = 1 << 20
 # The numbers of data packets and of listing entries that must arrive within one timeout.
 _PACKETS = 32
 _ENTRIES = 1000
-_MADE_FOR_OUTPUT = r"(?s)(?:.*/)?(?:_work|_work/[0-9a-f]{32}|[^/=]+=[^/]*)"
+_OUTPUT_SUBDIRECTORY_PATTERN = r"(?s)(?:.*/)?(?:_work|_work/[0-9a-f]{32}|[^/=]+=[^/]*)"
 _TRANSIENT = ("SafeModeException", "StandbyException", "RetriableException")
 # Prefixes of the translated error messages that may indicate a failed DataNode.
 _PIPELINE_ERRORS = ("no answer", "HDFS client", "IOException", "NotReplicatedYetException")
@@ -64,17 +64,17 @@ _SILENT_TRY_COUNTS = 3  # a timed-out try counts as this many, because it is slo
 _PIPELINE_S = 1.0
 _ABSENT = FileNotFoundError, NotADirectoryError
 
-_requests_in = 0  # the process that has started the library's threads
+_library_pid = 0  # the process that has started the library's threads
 _clients: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
-def _keep_clients() -> None:
+def _leak_clients_after_fork() -> None:
     """Keeps a forked process from ever freeing a client, which would wait for threads that only the parent has."""
     for client in _clients:
         ctypes.pythonapi.Py_IncRef(ctypes.py_object(client))
 
 
-os.register_at_fork(after_in_child=_keep_clients)
+os.register_at_fork(after_in_child=_leak_clients_after_fork)
 
 
 class _PipelineError(Exception):
@@ -93,13 +93,13 @@ class Hdfs(Store):
     """
 
     def __init__(self, root: str, settings: StoreSettings) -> None:
-        global _requests_in
-        if _requests_in not in (0, os.getpid()):  # every request would hang
+        global _library_pid
+        if _library_pid not in (0, os.getpid()):  # every request would hang
             problem = f"cannot use {shown(root)} in a process that was forked after a request to HDFS"
             raise UsageError(f"{problem}: start the process with the method 'spawn' or 'forkserver'")
-        _requests_in = os.getpid()
+        _library_pid = os.getpid()
         options = dict(settings.options)
-        self._seconds = read_timeout(options)
+        self._timeout_s = read_timeout(options)
         self._retries = RetryPolicy(options)
         arguments = {name: options.pop(name) for name in _ARGUMENTS if name in options}
         if unknown := [name for name in options if "." not in name]:
@@ -133,10 +133,10 @@ class Hdfs(Store):
             except BaseException as error:  # a Rust panic is not an Exception
                 errors.append(error)
 
-        timeout_s = min(timeout_s or self._seconds, self._seconds)
+        timeout_s = min(timeout_s or self._timeout_s, self._timeout_s)
         start_thread(run).join(timeout_s)
         if errors:
-            raise self._explained(errors[0])
+            raise self._translate_error(errors[0])
         if not results:
             remedy = "check the NameNode and the DataNodes, or raise the option read_timeout"
             raise TransientError(
@@ -144,14 +144,14 @@ class Hdfs(Store):
             )
         return results[0]
 
-    def _each(self, items: Iterator[T], count: int) -> Iterator[T]:
+    def _iterate_with_timeout(self, items: Iterator[T], count: int) -> Iterator[T]:
         """Yields the items of a library iterator, applying the timeout to every ``count`` items."""
         while True:
             yield from (chunk := self._call(lambda: [*itertools.islice(items, count)]))
             if len(chunk) < count:
                 return
 
-    def _explained(self, error: BaseException) -> BaseException:
+    def _translate_error(self, error: BaseException) -> BaseException:
         """Converts a library error, which includes the server's stack trace, into a one-line error with a remedy."""
         text = re.split(r"\n|\\n", str(error))[0].replace('\\"', '"')
         kind, message = (
@@ -185,7 +185,9 @@ class Hdfs(Store):
         while pending_dirs:  # the library's own recursion stops at a directory that has just been removed
             folder = pending_dirs.pop()
             with contextlib.suppress(*_ABSENT):
-                for status in self._each(self._call(self._client.list_status, "/" + folder[:-1]), _ENTRIES):
+                for status in self._iterate_with_timeout(
+                    self._call(self._client.list_status, "/" + folder[:-1]), _ENTRIES
+                ):
                     if status.isdir and deep:
                         pending_dirs.append(status.path[1:] + "/")
                     elif status.isdir:
@@ -213,7 +215,9 @@ class Hdfs(Store):
             is_open = current.version.partition(",")[0] == version.partition(",")[0]
             raise InputError("it is open for writing" if is_open else "it was replaced")
         try:
-            return b"".join(self._each(self._call(reader.read_range_stream, start, stop - start), _PACKETS))
+            return b"".join(
+                self._iterate_with_timeout(self._call(reader.read_range_stream, start, stop - start), _PACKETS)
+            )
         except TransientError as error:
             raise self._data_node_error(error) from None
 
@@ -259,7 +263,7 @@ class Hdfs(Store):
             file.seek(start)
             try:
                 # A large file gets the short timeout only after a failure. A small one may be an expiring lease.
-                limit_s = pipeline_s if replicas or size <= _PIECE_BYTES else self._seconds
+                limit_s = pipeline_s if replicas or size <= _PIECE_BYTES else self._timeout_s
                 return self._write_once(key, file, options, replicas, limit_s, overwrite=overwrite)
             except _PipelineError as error:
                 failure = error.failure
@@ -297,10 +301,10 @@ class Hdfs(Store):
             while piece := read(_PIECE_BYTES):
                 begins_block = -offset % options.block_size < len(piece) if options.block_size else not offset
                 self._send(
-                    hidden, functools.partial(writer.write, piece), pipeline_s if begins_block else self._seconds
+                    hidden, functools.partial(writer.write, piece), pipeline_s if begins_block else self._timeout_s
                 )
                 offset += len(piece)
-            self._send(hidden, writer.close, self._seconds)
+            self._send(hidden, writer.close, self._timeout_s)
             if options.replication:
                 self._call(self._client.set_replication, hidden, replicas)
             self._call(self._client.rename, hidden, f"/{key}", overwrite)
@@ -335,7 +339,7 @@ class Hdfs(Store):
         """Deletes files, and then the work and partition directories that this leaves empty."""
         for folder in sorted({posixpath.dirname(key) for key in keys if self._remove(key)}, reverse=True):
             with contextlib.suppress(PermissionError):
-                while re.fullmatch(_MADE_FOR_OUTPUT, folder) and self._remove(folder):
+                while re.fullmatch(_OUTPUT_SUBDIRECTORY_PATTERN, folder) and self._remove(folder):
                     folder = posixpath.dirname(folder)
 
     def _remove(self, key: str) -> bool:

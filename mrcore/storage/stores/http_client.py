@@ -162,7 +162,7 @@ class HttpClient:
                 return connection
             connection.close()
 
-    def keep(self, origin: Origin, connection: http.client.HTTPConnection) -> None:
+    def return_to_pool(self, origin: Origin, connection: http.client.HTTPConnection) -> None:
         """Puts a connection back into the pool after its response was read completely."""
         with self._lock:
             self._idle.setdefault(origin, []).append((connection, time.monotonic()))
@@ -272,7 +272,7 @@ class Response:
         is_complete = self._body.length == 0 or (self._body.chunked and self._body.isclosed())
         self._body.close()
         if is_complete and self.keeps_connection and connection.sock is not None:
-            self._client.keep(self._origin, connection)
+            self._client.return_to_pool(self._origin, connection)
         else:
             connection.close()
 

@@ -39,28 +39,28 @@ class Hub(FsspecStore):
 
     def ask(self, work: Callable[[Any], T]) -> T:
         """Returns ``work(file_system)``. Cached listings are kept, because they refer to immutable commits."""
-        with self._lock, self._explained():
+        with self._lock, self._translating_errors():
             return work(self._system)
 
     @contextlib.contextmanager
-    def _explained(self) -> Iterator[None]:
+    def _translating_errors(self) -> Iterator[None]:
         """Converts retryable errors of the Hub library into TransientError."""
         try:
             yield
         except Exception as error:
             raise _transient_error(error, self._api.endpoint) or error from None
 
-    def _place(self, key: str) -> Any:
+    def _resolve_key(self, key: str) -> Any:
         """Returns the repository, revision and path that a key refers to."""
         try:
-            return self.ask(lambda system: system.resolve_path(self._top + key))
+            return self.ask(lambda system: system.resolve_path(self._root_path + key))
         except (FileNotFoundError, ValueError):
             remedy = "write hf://datasets/OWNER/NAME[@REVISION]/PATH, and set HF_TOKEN if it is private"
             raise OSError(f"no such repository or revision: {remedy}") from None
 
     def _pinned(self, key: str) -> tuple[str, str]:
         """Returns the Hub path of a key with its revision pinned to a commit, and that commit."""
-        resolved = self._place(key.removesuffix("/"))
+        resolved = self._resolve_key(key.removesuffix("/"))
         name = resolved.repo_id
         kind = resolved.repo_type
 
@@ -92,13 +92,13 @@ class Hub(FsspecStore):
         from huggingface_hub import hf_hub_url
         from huggingface_hub.utils import build_hf_headers, get_session
 
-        resolved = self._place(key)
+        resolved = self._resolve_key(key)
         url_options = {"repo_type": resolved.repo_type, "revision": version, "endpoint": self._api.endpoint}
         headers = build_hf_headers(token=self._api.token) | {"Range": f"bytes={start}-{stop - 1}"}
         url = hf_hub_url(resolved.repo_id, resolved.path_in_repo, **url_options)
-        with self._explained():
+        with self._translating_errors():
             response = get_session().get(url, headers=headers, timeout=TIMEOUT_S)
-        if (failure := _transient_answer(response)) is not None:
+        if (failure := _transient_response_error(response)) is not None:
             raise failure
         if response.status_code in (401, 403):
             raise PermissionError(f"{response.status_code}: set HF_TOKEN, and accept the repository's terms on the Hub")
@@ -115,7 +115,7 @@ def _transient_error(error: Exception, endpoint: str) -> TransientError | None:
     Classes are matched by name, because the library's HTTP client differs between its releases.
     """
     if (response := getattr(error, "response", None)) is not None:
-        return _transient_answer(response)
+        return _transient_response_error(response)
     class_names = {kind.__name__ for kind in type(error).__mro__}
     if not class_names.isdisjoint(("ConnectError", "ConnectTimeout")):
         return no_answer(endpoint, "no connection")
@@ -124,7 +124,7 @@ def _transient_error(error: Exception, endpoint: str) -> TransientError | None:
     return None
 
 
-def _transient_answer(response: Any) -> TransientError | None:
+def _transient_response_error(response: Any) -> TransientError | None:
     """Returns a TransientError with the server's requested delay if a response is retryable, or else None."""
     pause = re.search(r"\bt=(\d+)", f"t={response.headers.get('Retry-After')};{response.headers.get('RateLimit')}")
     retry_after_s = float(pause[1]) if pause and response.status_code in (429, 503) else 0.0

@@ -33,7 +33,7 @@ def commit_of(branch: str, look_up: Callable[[], str]) -> str:
 
 
 @contextlib.contextmanager
-def one_commit() -> Iterator[None]:
+def commits_pinned() -> Iterator[None]:
     """Keeps the pinned commits of all branches from expiring while a job runs."""
     global _running_jobs
     with _lock:

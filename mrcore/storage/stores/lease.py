@@ -44,7 +44,7 @@ PERMANENT_RENEW_S = 1.5  # Google Cloud Storage allows one write per second to a
 # Shorter than a job's expiry: a stream is down while it waits, and a premature expiry loses no work.
 PERMANENT_EXPIRY_S = 6.0
 NAME = r"lease-([1-9][0-9]{0,17})"
-_LOOK_S = 0.5
+_POLL_S = 0.5
 _BRIEF_S = 3.0  # the timeout for renewing or releasing a permanent lease
 _BYTES_MAX = 1 << 10
 _READS_MAX = 20  # attempts to read a lease, which its holder may renew between the listing and the read
@@ -86,7 +86,7 @@ class Lease:
     def __init__(self, folder: str, owner: str, conflict_error: Callable[[], MrcoreError]) -> None:
         self._folder = folder
         self._owner = owner
-        self._taken = conflict_error
+        self._conflict_error = conflict_error
         self.on_lost: Callable[[MrcoreError], None] = lambda error: None  # called by the renewal thread
         self._token = os.urandom(16).hex()
         self._number = 0
@@ -94,7 +94,8 @@ class Lease:
         self._has_stale_holder = False  # the holder of an expired lease may resume, and must then find a higher lease
         self._stop = threading.Event()
         self._lock = threading.Lock()
-        self._own: StoredObject | None = None  # the last version of the lease that was seen to have this token
+        # The last version of the lease that was seen to have this token.
+        self._verified_version: StoredObject | None = None
 
     def claim(self, dead_owner: str) -> None:
         """Acquires the lease, and checks that the store enforces create-only writes.
@@ -115,7 +116,7 @@ class Lease:
         self._number = number
         if not access.put_new(self._url(number), self._content()):
             self._number = 0
-            raise self._taken()
+            raise self._conflict_error()
         # A second create-only write, with other content, must fail.
         if not settings_of(self._folder)[1].only_writer and access.put_new(self._url(number), self._content()):
             self._withdraw()
@@ -130,7 +131,7 @@ class Lease:
             if lease_number != number
         ):
             self._withdraw()
-            raise self._taken()
+            raise self._conflict_error()
         start_thread(self._renew)
 
     def _withdraw(self) -> None:
@@ -142,7 +143,7 @@ class Lease:
     def _await_end(self, lease: StoredObject, dead_owner: str) -> None:
         """Waits for another job's lease to expire, unless it is free or its owner is dead. Raises if it is renewed."""
         if (content := _read(lease)) is None:
-            raise self._taken()
+            raise self._conflict_error()
         self._has_stale_holder = bool(content.get("has_stale_holder"))
         if content.get("is_free") or (dead_owner and content.get("owner") == dead_owner):
             return
@@ -152,9 +153,9 @@ class Lease:
             if waited_s > 2 * RENEW_S and not has_notified:
                 note(f"waiting for the lease of an interrupted job to expire: {shown(lease.url)}")
                 has_notified = True
-            time.sleep(_LOOK_S)
+            time.sleep(_POLL_S)
             if access.head(lease.url, writes=True) != lease:
-                raise self._taken()
+                raise self._conflict_error()
         self._has_stale_holder = True
 
     def is_held(self) -> bool:
@@ -162,10 +163,10 @@ class Lease:
         for _ in range(_READS_MAX):
             if not (leases := self._leases()) or max(leases) != self._number:
                 break
-            if (lease := leases[max(leases)]) == self._own or settings_of(self._folder)[1].only_writer:
+            if (lease := leases[max(leases)]) == self._verified_version or settings_of(self._folder)[1].only_writer:
                 return True
             if (content := _read(lease)) is not None:
-                self._own = lease if (is_own := content.get("token") == self._token) else None
+                self._verified_version = lease if (is_own := content.get("token") == self._token) else None
                 return is_own
         return False
 
@@ -249,7 +250,7 @@ class Lease:
         ).encode()
 
 
-class Turn(enum.Enum):
+class ClaimResult(enum.Enum):
     """The result of an attempt to acquire a :class:`PermanentLease`."""
 
     TAKEN = enum.auto()
@@ -306,37 +307,37 @@ class PermanentLease(Lease):
         """The owner of the lease seen by the last attempt to claim it."""
         return "" if self._seen is None else str(self._seen[1].get("owner", ""))
 
-    def try_to_claim(self) -> Turn:
+    def try_to_claim(self) -> ClaimResult:
         """Tries to acquire the next lease if the last is free or expired. Call :meth:`give_back` even on failure."""
         previous = self._seen
-        self._seen = self._look()
+        self._seen = self._read_highest()
         number, content = self._seen
         now_s = _now_s()
         if content.get("token") == self._token:  # the response to an earlier attempt was lost
-            return self._begin(number)
+            return self._start_holding(number)
         # A store outage does not count toward expiry, because the holder could not renew during it.
         watched_s = min(now_s - self._seen_s, PERMANENT_RENEW_S)
         self._silent_s = self._silent_s + watched_s if self._seen == previous else 0.0
         self._seen_s = now_s
         if number and not content.get("is_free") and self._silent_s < PERMANENT_EXPIRY_S:
-            return Turn.SILENT if previous in (None, self._seen) else Turn.ALIVE
+            return ClaimResult.SILENT if previous in (None, self._seen) else ClaimResult.ALIVE
         self._number = number + 1  # an interrupted request may still create it
         if access.put_new(self._url(number + 1), self._content(), is_fence=True):
             self._renewed_s = now_s
-            return self._begin(number + 1)
-        return Turn.SILENT  # the next attempt determines who holds it
+            return self._start_holding(number + 1)
+        return ClaimResult.SILENT  # the next attempt determines who holds it
 
-    def _look(self) -> tuple[int, dict[str, object]]:
+    def _read_highest(self) -> tuple[int, dict[str, object]]:
         """Returns the number and content of the highest lease, without a listing if the number is unchanged."""
         number = 0 if self._seen is None else self._seen[0]
         is_last = number and access.head(self._url(number + 1), writes=True) is None
         content = _content_at(self._url(number)) if is_last else None
         return last_lease(self._folder) if content is None else (number, content)
 
-    def _begin(self, number: int) -> Turn:
+    def _start_holding(self, number: int) -> ClaimResult:
         self._number = number
         start_thread(self._renew)
-        return Turn.TAKEN
+        return ClaimResult.TAKEN
 
     @property
     def is_fresh(self) -> bool:
@@ -352,7 +353,7 @@ class PermanentLease(Lease):
         """
         if not self.is_fresh and not self.is_lost:
             self._renewed.clear()
-            self._renewed.wait(_LOOK_S)  # after a suspension, give the renewal thread time to catch up
+            self._renewed.wait(_POLL_S)  # after a suspension, give the renewal thread time to catch up
         if not self.is_fresh and not self.is_lost:
             message = f"cannot renew the lease: {shown(self._url(self._number))}: check the store and the network"
             raise self._failure or OutputUnavailableError(message)
@@ -369,7 +370,7 @@ class PermanentLease(Lease):
     def is_superseded(self) -> bool:
         """Returns whether another process has taken over, or False if the store does not confirm that promptly."""
         with contextlib.suppress(MrcoreError):
-            return self.is_lost or _briefly(self.is_held) is False
+            return self.is_lost or _call_with_timeout(self.is_held) is False
         return False
 
     def _renew(self) -> None:
@@ -378,7 +379,7 @@ class PermanentLease(Lease):
             # Limit each attempt: the store's retry backoff would grow beyond the expiry, and a new attempt resets it.
             try:
                 with self._lock:
-                    _briefly(self._renew_once)
+                    _call_with_timeout(self._renew_once)
                 self._failure = None
             except MrcoreError as error:
                 self._failure = error
@@ -403,10 +404,10 @@ class PermanentLease(Lease):
         self._stop.set()
         if self._number and not self.is_lost:
             with contextlib.suppress(MrcoreError):
-                _briefly(mark_free)
+                _call_with_timeout(mark_free)
 
 
-def _briefly(call: Callable[[], bool | None]) -> bool | None:
+def _call_with_timeout(call: Callable[[], bool | None]) -> bool | None:
     """Returns the result of a function that makes store requests, or None if it exceeds ``_BRIEF_S`` seconds."""
     request = Request(call)
     try:

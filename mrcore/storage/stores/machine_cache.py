@@ -79,7 +79,7 @@ def cached(topic: str, compute: Callable[[Any], tuple[Any, float]]) -> Entry:
         deadline = now_s() + WAIT_S
         while is_worker():
             # Lock before reading, because the previous holder published its value before unlocking.
-            has_lock = _take_turn(topic, lock_stack)
+            has_lock = _try_machine_lock(topic, lock_stack)
             entry = max([entry, *_published(topic)], key=lambda candidate: candidate.created_at)
             if has_lock or now_s() < entry.stale_at or now_s() > deadline or not pause(0.05):
                 break
@@ -106,7 +106,7 @@ def _socket_name(topic: str) -> str:
     return f"mrcore-cache-{os.geteuid()}-{topic[:3]}"
 
 
-def _take_turn(topic: str, lock_stack: contextlib.ExitStack) -> bool:
+def _try_machine_lock(topic: str, lock_stack: contextlib.ExitStack) -> bool:
     """Tries to lock a cache key machine-wide, and returns False only if the lock is already held.
 
     The lock is a bound abstract socket, which is released when ``lock_stack`` closes or the process ends.

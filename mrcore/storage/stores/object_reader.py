@@ -10,7 +10,7 @@ import threading
 from mrcore.errors import InputError, shown
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.stores.access import head, read_range
-from mrcore.storage.stores.read_ahead import BLOCK_MAX, BLOCK_MIN, BLOCKS, SAMPLES_BYTES, announced, expecting
+from mrcore.storage.stores.read_ahead import BLOCK_MAX, BLOCK_MIN, BLOCKS, SAMPLES_BYTES, announced, prefetching
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -60,7 +60,7 @@ class ObjectReader:
         for read_ahead in announced.get():
             if (block := read_ahead.find(self.file, offset)) is not None:
                 if read_ahead.keeps:
-                    _keep(self.file, *block)
+                    _add_to_cache(self.file, *block)
                 return block
             size_max = min(size_max, read_ahead.window // BLOCKS)
         if self._start <= offset < self._start + len(self._data):
@@ -71,7 +71,7 @@ class ObjectReader:
             self._data = memoryview(b"")
             block = offset, read_range(self.file, offset, min(self.file.size, offset + size))
             if not is_sequential:
-                _keep(self.file, *block)
+                _add_to_cache(self.file, *block)
         self._start, self._data = block
         return block
 
@@ -107,7 +107,7 @@ def _cached(stored_object: StoredObject, offset: int) -> tuple[int, memoryview] 
     return max(blocks, key=lambda block: block[0] + len(block[1]), default=None)
 
 
-def _keep(stored_object: StoredObject, start: int, data: memoryview) -> None:
+def _add_to_cache(stored_object: StoredObject, start: int, data: memoryview) -> None:
     """Caches a block unless it is too large or already covered, and evicts the oldest objects if needed."""
     global _cached_bytes
     with _lock:
@@ -132,7 +132,7 @@ class _ObjectFile(io.RawIOBase):
 
     def __init__(self, stored_object: StoredObject) -> None:
         self._reader = ObjectReader(stored_object)
-        self._at = 0
+        self._position = 0
 
     def readable(self) -> bool:
         return True
@@ -141,15 +141,15 @@ class _ObjectFile(io.RawIOBase):
         return True
 
     def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
-        self._at = offset + (0, self._at, self._reader.file.size)[whence]
-        return self._at
+        self._position = offset + (0, self._position, self._reader.file.size)[whence]
+        return self._position
 
     def readinto(self, buffer: Buffer) -> int:
         view = memoryview(buffer).cast("B")
         filled = 0
-        while count := self._reader.read(view[filled:], self._at):
+        while count := self._reader.read(view[filled:], self._position):
             filled = filled + count
-            self._at = self._at + count
+            self._position = self._position + count
         return filled
 
 
@@ -176,7 +176,7 @@ def download(url: str, *, must_exist: bool) -> Iterator[bytes]:
     with temporary(default_tmp()) as work:
         path = os.path.join(work.path, b"copy", *[folder for folder in folders if b"=" in folder], name)
         if stored_object is not None:
-            with writing(path), expecting([[(stored_object, 0, stored_object.size)]], SAMPLES_BYTES):
+            with writing(path), prefetching([[(stored_object, 0, stored_object.size)]], SAMPLES_BYTES):
                 os.makedirs(os.path.dirname(path))
                 with open(path, "xb") as copy, open_file(stored_object) as file:
                     os.fchmod(copy.fileno(), 0o602)

@@ -56,7 +56,7 @@ PAGE = 1000  # keys per page of a listing
 INNER_RETRIES = 5  # obstore's own retries of a listing page or an upload part
 _SIGNED_FOR = datetime.timedelta(minutes=15)
 
-_requests_in = 0  # the process that has started obstore's threads
+_library_pid = 0  # the process that has started obstore's threads
 
 
 class OddHeaderError(OSError):
@@ -78,11 +78,11 @@ class ObstoreStore(Store):
     _retries: retries.RetryPolicy
 
     def __init__(self, root: str, settings: StoreSettings) -> None:
-        global _requests_in
-        if _requests_in not in (0, os.getpid()):  # every request would hang
+        global _library_pid
+        if _library_pid not in (0, os.getpid()):  # every request would hang
             problem = f"cannot use {shown(root)} in a process that was forked after a request to a store"
             raise UsageError(f"{problem}: start the process with the method 'spawn' or 'forkserver'")
-        _requests_in = os.getpid()
+        _library_pid = os.getpid()
         self.root = root
         options = dict(settings.options)
         self._retries = retries.RetryPolicy(options)
@@ -101,9 +101,9 @@ class ObstoreStore(Store):
         if settings.anonymous:
             self.config["skip_signature"] = True
             self.credentials = "none: access is anonymous"
-        self._store = self._make()
+        self._store = self._new_client()
 
-    def _make(self, *, inner_retries: int = 0, **changed_options: Any) -> Any:
+    def _new_client(self, *, inner_retries: int = 0, **changed_options: Any) -> Any:
         """Returns a new obstore client, with the given number of internal retries and overridden client options."""
         options = self._client_options | changed_options
         options |= {name: f"{round(1000 * options[name])}ms" for name in client_options.TIMEOUTS}
@@ -125,19 +125,21 @@ class ObstoreStore(Store):
         """The client for reads, which also sends ``read_headers``."""
         if not self.read_headers:
             return self._store
-        return self._make(default_headers={**self.read_headers, **self._client_options.get("default_headers", {})})
+        return self._new_client(
+            default_headers={**self.read_headers, **self._client_options.get("default_headers", {})}
+        )
 
     @functools.cached_property
     def _for_listing(self) -> Any:
         """The client for listings, which retries single pages itself."""
-        return self._make(inner_retries=INNER_RETRIES)
+        return self._new_client(inner_retries=INNER_RETRIES)
 
     @functools.cached_property
     def _for_assembling(self) -> Any:
         """The client for copies and multipart uploads, with internal retries and a longer default read timeout."""
         if self._has_own_read_timeout:
-            return self._make(inner_retries=INNER_RETRIES)
-        return self._make(inner_retries=INNER_RETRIES, read_timeout=client_options.ASSEMBLY_TIMEOUT_S)
+            return self._new_client(inner_retries=INNER_RETRIES)
+        return self._new_client(inner_retries=INNER_RETRIES, read_timeout=client_options.ASSEMBLY_TIMEOUT_S)
 
     # ---- reading --------------------------------------------------------------------------------
 
@@ -284,9 +286,9 @@ class ObstoreStore(Store):
         except UsageError:
             raise
         except (exceptions.BaseError, FileNotFoundError, NotImplementedError, ValueError) as error:
-            raise self._explained(error) from None
+            raise self._translate_error(error) from None
 
-    def _explained(self, error: Exception) -> Exception:
+    def _translate_error(self, error: Exception) -> Exception:
         """Returns the store error that corresponds to an obstore error, without secrets."""
         text = str(error)
         if match := re.search(r"status code: (\d{3})|(Server returned error response)", text):
@@ -308,7 +310,7 @@ class ObstoreStore(Store):
             return NoRangesError()
         if re.search("contained non UTF-8 characters|Invalid last modified|non-ASCII characters", text):
             return OddHeaderError("the server has sent an invalid header: try another endpoint")
-        if message := self._final_failure(text):
+        if message := self._permanent_failure_message(text):
             return OSError(message)
         if "HttpError" in text or "reqwest" in text:
             causes = {"ConnectionRefused": "connection refused", "dns error": "unknown host", "Time": "timed out"}
@@ -317,7 +319,7 @@ class ObstoreStore(Store):
             return no_answer(self._address, cause)
         return OSError(re.sub(r"\?\S+", "", text.partition("\n")[0])[:300])
 
-    def _final_failure(self, text: str) -> str:
+    def _permanent_failure_message(self, text: str) -> str:
         """Returns a message if an obstore error without an HTTP status is not retryable, or else an empty string."""
         if key := re.search(r'Path "(.*?)" contained|parsing segment "(.*?)"', text, re.DOTALL):
             problem = (

@@ -35,7 +35,7 @@ BLOCK_MAX = 8 << 20
 SAMPLES_BYTES = 16 << 20  # the read-ahead window for sampling
 BLOCKS = 5  # the minimum number of blocks per window: one being read, and four in flight
 REUSED_MIN = 256 << 10  # buffers of blocks of at least this size are reused
-BEHIND = 128 << 10  # how far a reader may seek backward without a new request
+LOOKBACK_BYTES = 128 << 10  # how far a reader may seek backward without a new request
 GAP_MAX = 1 << 10  # ranges of a group that are this close, or within a tenth of their size, share a request
 
 
@@ -69,12 +69,12 @@ class ReadAhead:
         self.window = window
         self.keeps = keeps
         self._waiting = collections.deque[Block]()
-        self._of_url: dict[str, list[Block]] = {}
+        self._blocks_by_url: dict[str, list[Block]] = {}
         for number, group in enumerate(groups):
             for block in _blocks_of(group, number, window):
                 self._waiting.append(block)
-                self._of_url.setdefault(block.object.url, []).append(block)
-        self._held: dict[Block, None] = {}
+                self._blocks_by_url.setdefault(block.object.url, []).append(block)
+        self._requested: dict[Block, None] = {}
         self._unread: set[Block] = set()
         self._spare: list[mmap.mmap] = []  # buffers of dropped blocks, for reuse; malloc would unmap or hoard them
         self._bytes = 0
@@ -87,18 +87,21 @@ class ReadAhead:
         This waits for the block, drops the blocks that the reader has passed, and requests further ones. The bytes are
         valid until the next call, unless ``keeps`` is set.
         """
-        target = self._first(self._held, stored_object, offset) or self._first(
-            self._of_url.get(stored_object.url, ()), stored_object, offset
+        target = self._first(self._requested, stored_object, offset) or self._first(
+            self._blocks_by_url.get(stored_object.url, ()), stored_object, offset
         )
         if target is None:
             return None
         self._group = target.group
-        for block in list(self._held if target.request else self._of_url[stored_object.url]):
-            is_behind = (block.group, block.range) == (target.group, target.range) and block.stop + BEHIND <= offset
+        for block in list(self._requested if target.request else self._blocks_by_url[stored_object.url]):
+            is_behind = (block.group, block.range) == (
+                target.group,
+                target.range,
+            ) and block.stop + LOOKBACK_BYTES <= offset
             if is_behind or block.group < target.group:
                 self._drop(block)
         if target.request is None:
-            for block in [block for block in self._held if block.group < target.group]:
+            for block in [block for block in self._requested if block.group < target.group]:
                 self._drop(block)
         request = target.request or self._begin(target)
         self._unread.discard(target)
@@ -119,7 +122,7 @@ class ReadAhead:
         while self._waiting and len(self._unread) < THREADS_MAX:
             block = self._waiting[0]
             if block.request is None and not block.is_passed and block.group >= self._group:
-                if self._held and self._bytes + block.stop - block.start > self.window:
+                if self._requested and self._bytes + block.stop - block.start > self.window:
                     return
                 self._begin(block)
             self._waiting.popleft()
@@ -134,7 +137,7 @@ class ReadAhead:
             self._spare = [spare for spare in self._spare if len(spare) == size]
             block.buffer = self._spare.pop() if self._spare else _new_buffer(size)
         block.request = Request(functools.partial(read_range, stored_object, start, stop, block.buffer))
-        self._held[block] = None
+        self._requested[block] = None
         self._unread.add(block)
         self._bytes += stop - start
         return block.request
@@ -148,15 +151,15 @@ class ReadAhead:
                 self._spare.append(block.buffer)
             block.request = None
             block.buffer = None
-            del self._held[block]
+            del self._requested[block]
             self._unread.discard(block)
             self._bytes -= block.stop - block.start
 
     def close(self) -> None:
         """Drops all blocks. Running requests finish in the background."""
         self._waiting.clear()
-        self._of_url.clear()
-        for block in list(self._held):
+        self._blocks_by_url.clear()
+        for block in list(self._requested):
             self._drop(block)
         self._spare.clear()
 
@@ -203,7 +206,7 @@ announced: contextvars.ContextVar[tuple[ReadAhead, ...]] = contextvars.ContextVa
 
 
 @contextlib.contextmanager
-def expecting(groups: Iterable[Sequence[Range]], window: int, *, keeps: bool = False) -> Iterator[None]:
+def prefetching(groups: Iterable[Sequence[Range]], window: int, *, keeps: bool = False) -> Iterator[None]:
     """Prefetches ranges for the object readers that this thread uses in the body; see :class:`ReadAhead`."""
     read_ahead = ReadAhead(groups, window, keeps=keeps)
     announced.set((read_ahead, *announced.get()))

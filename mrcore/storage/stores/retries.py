@@ -122,7 +122,7 @@ class RetryPolicy:
             self.has_answered |= not failure.is_unreachable
             pause_s = self._pause_s(failure, retries, time.monotonic() - failing_since)
             if pause_s is None or not pause(pause_s):
-                raise _given_up(failure, retries)
+                raise _outage_error(failure, retries)
             retries += 1
             announce_retry(failure, time.monotonic() - failing_since)
 
@@ -141,7 +141,7 @@ class RetryPolicy:
         return max(failure.retry_after_s, min(backoff_s, timeout_s - elapsed_s))
 
 
-def _given_up(failure: TransientError, retries: int) -> OutageError:
+def _outage_error(failure: TransientError, retries: int) -> OutageError:
     problem = f"{failure.what}, even after retries" if retries else failure.what
     if failure.retry_after_s:
         problem += f", and the server asks for a pause of {failure.retry_after_s:,.0f} s"

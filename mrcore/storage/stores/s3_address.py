@@ -130,7 +130,7 @@ def resolve_address(bucket: str, settings: StoreSettings, options: dict[str, Any
     if "payload_signing_enabled" in profile:
         options.setdefault("unsigned_payload", profile["payload_signing_enabled"].lower() != "true")
     query = _Query(bucket, settings.profile, region, has_region, endpoint, is_virtual)
-    address = _at_endpoint(query, endpoint, profile) if endpoint else _at_aws(query, profile)
+    address = _custom_endpoint_address(query, endpoint, profile) if endpoint else _aws_address(query, profile)
     if address.url.startswith("https:") and (path := setting("ca_bundle") or os.environ.get("REQUESTS_CA_BUNDLE")):
         with_bundle = address._replace(ca_bundle=os.path.abspath(os.path.expanduser(path)))
         if with_bundle.authorities():
@@ -192,7 +192,7 @@ def _profile(name: str | None, has_endpoint: bool, has_region: bool) -> dict[str
         return {}
 
 
-def _at_aws(query: _Query, profile: dict[str, str]) -> Address:
+def _aws_address(query: _Query, profile: dict[str, str]) -> Address:
     """Returns the address of a bucket at AWS. botocore is used only for unusual names, regions or settings."""
     names = [*profile, *[name.removeprefix("AWS_") for name in os.environ if name.startswith("AWS_")]]
     is_ordinary = re.fullmatch(_ORDINARY_REGION, query.region) and re.fullmatch(_ORDINARY_BUCKET, query.bucket)
@@ -201,7 +201,7 @@ def _at_aws(query: _Query, profile: dict[str, str]) -> Address:
     return Address(f"https://{query.bucket}.s3.amazonaws.com", DEFAULT_REGION).in_region(query.region)
 
 
-def _at_endpoint(query: _Query, endpoint: str, profile: dict[str, str]) -> Address:
+def _custom_endpoint_address(query: _Query, endpoint: str, profile: dict[str, str]) -> Address:
     """Returns the address of a bucket at a custom endpoint. Raises UsageError if it could be another bucket's."""
     check_endpoint(endpoint)
     bucket = query.bucket
@@ -235,7 +235,7 @@ class _NotSentError(Exception):
     """Aborts a botocore request before it is sent, and carries the request as its argument."""
 
 
-def _stop(request: Any, **_: object) -> NoReturn:
+def _intercept_request(request: Any, **_: object) -> NoReturn:
     raise _NotSentError(request)
 
 
@@ -263,7 +263,7 @@ def _build_request(query: _Query) -> Address:
         config = Config(s3=s3_settings, signature_version="s3v4", defaults_mode=mode)
         explicit_region = query.region if query.has_region else None
         client = session.create_client("s3", explicit_region, endpoint_url=query.endpoint, verify=True, config=config)
-        client.meta.events.register("before-send", _stop)
+        client.meta.events.register("before-send", _intercept_request)
         client.head_object(Bucket=query.bucket, Key="key")
     except _NotSentError as stopped:
         request = stopped.args[0]

@@ -27,7 +27,7 @@ T = TypeVar("T")
 
 PARTS_IN_FLIGHT = 3
 ABORT_RETRIES = 3
-_LOOK_S = 0.05  # the interval between checks for cancellation
+_CANCEL_POLL_S = 0.05  # the interval between checks for cancellation
 
 
 class MultipartUpload:
@@ -100,7 +100,7 @@ class MultipartUpload:
             if is_cancelled():
                 raise OutageError("the upload was interrupted: run the job again")
             with contextlib.suppress(queue.Empty):
-                if (error := outcomes.get(timeout=_LOOK_S)) is not None:
+                if (error := outcomes.get(timeout=_CANCEL_POLL_S)) is not None:
                     raise error
                 running -= 1
 

@@ -23,9 +23,9 @@ class Backlog:
     """
 
     def __init__(self, epoch_us: int, *, may_grow: bool) -> None:
-        self._least_us = max(1, epoch_us)
-        self._most_us = max(self._least_us, READ_US_MAX) if may_grow else self._least_us
-        self._read_us = self._least_us
+        self._min_read_us = max(1, epoch_us)
+        self._max_read_us = max(self._min_read_us, READ_US_MAX) if may_grow else self._min_read_us
+        self._read_us = self._min_read_us
         self._cut_us: int | None = None  # the start of the commit in progress
         self._had_backlog = False  # whether input was waiting at that time
         self._share_before: float | None = None  # the commit share before the last doubling
@@ -42,8 +42,8 @@ class Backlog:
             return
         commit_us = now_us - self._cut_us
         self._cut_us = None
-        if 2 * commit_us < self._least_us:  # the usual length leaves enough time for reading
-            self._read_us = self._least_us
+        if 2 * commit_us < self._min_read_us:  # the usual length leaves enough time for reading
+            self._read_us = self._min_read_us
             self._share_before = None
             self._until_us = 0
             return
@@ -55,11 +55,11 @@ class Backlog:
         doubling_helped = self._share_before is None or share <= _GAIN * self._share_before
         self._share_before = None
         if not self._had_backlog or not doubling_helped:
-            self._read_us = max(self._least_us, self._read_us // 2)
-        elif share > COMMIT_SHARE and self._read_us < self._most_us:
-            self._read_us = min(self._most_us, 2 * self._read_us)
+            self._read_us = max(self._min_read_us, self._read_us // 2)
+        elif share > COMMIT_SHARE and self._read_us < self._max_read_us:
+            self._read_us = min(self._max_read_us, 2 * self._read_us)
             self._share_before = share
 
-    def rest_us(self, now_us: int) -> int:
+    def remaining_us(self, now_us: int) -> int:
         """Returns the microseconds for which the epoch should keep reading if input is waiting."""
         return max(0, self._until_us - now_us)

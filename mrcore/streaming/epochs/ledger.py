@@ -77,7 +77,7 @@ from mrcore.streaming.epochs.events import (
     WriteJournal,
 )
 from mrcore.streaming.epochs.partitions import Partitions
-from mrcore.streaming.epochs.sealing import Sealing
+from mrcore.streaming.epochs.sealing import PendingCheckpoint
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
 
 TYPE_CHECKING = False
@@ -171,9 +171,9 @@ class Ledger:
         self._staging_us = 0
         self._flight_us = 0
         self._backlog = Backlog(options.epoch_us, may_grow=not options.is_paced)
-        self._go_back(0)
+        self._reset_to_checkpoint(0)
 
-    def _go_back(self, now_us: int) -> None:
+    def _reset_to_checkpoint(self, now_us: int) -> None:
         """Resets the ledger to the latest checkpoint, and queues the journal's epochs for replay."""
         self.epoch = 1 + self._snapshot.epoch
         self.counters = dict(self._snapshot.counters)
@@ -186,7 +186,7 @@ class Ledger:
         self._layout = Layout(self._journal[0].parts if self._journal else self._workers, self._workers)
         self._reports = dict[int, Reported]()  # each worker's latest report in this epoch
         self._answers = dict[int, CutDone | Staged]()
-        self._sealing = Sealing(self._workers)
+        self._sealing = PendingCheckpoint(self._workers)
         self._in_flight: _InFlight | None = None
         self._record: Epoch  # the current epoch's record, set at its cut
         # Properties of the cut in progress: early firing, end of a drain, offsets requested.
@@ -194,8 +194,8 @@ class Ledger:
         self._is_last = False
         self._is_wanted = False
         self._had_backlog = False  # whether input was waiting at that cut
-        self._owes_early = True  # whether windows have changed since the last early firing
-        self._has_looked = False  # whether the sources have been polled since a partition last finished
+        self._has_unfired_changes = True  # whether windows have changed since the last early firing
+        self._has_polled_sources = False  # whether the sources have been polled since a partition last finished
 
     @property
     def cuts(self) -> dict[str, PartitionCut]:
@@ -221,7 +221,7 @@ class Ledger:
     @property
     def sources(self) -> list[SourceProgress]:
         """The progress of each source that has event times; empty unless the stream has several sources."""
-        return self._partitions.of_sources()
+        return self._partitions.source_progress()
 
     @property
     def is_replaying(self) -> bool:
@@ -240,7 +240,7 @@ class Ledger:
 
     def begin(self, now_us: int) -> list[Action]:
         """Returns the initial actions, which restore the latest checkpoint and start the replay."""
-        self._go_back(now_us)
+        self._reset_to_checkpoint(now_us)
         self._cut_us = now_us
         self._early_us = now_us
         self._snapshot_us = now_us
@@ -259,7 +259,7 @@ class Ledger:
         if isinstance(event, Published):
             return self._take_published(now_us)
         if isinstance(event, Lost):
-            return self._lose(event, now_us)
+            return self._handle_worker_loss(event, now_us)
         if self._state == READING:
             self._backlog.note_reading(now_us)
         if isinstance(event, StopWanted):
@@ -274,16 +274,16 @@ class Ledger:
         elif isinstance(event, Found):
             assert not self.is_replaying, "a partition may have finished in an epoch that was not read again yet"
             self._partitions.find(event.partitions)
-            self._has_looked = True
+            self._has_polled_sources = True
         elif isinstance(event, Reported):
             self._partitions.note(event.progress)
             self._reports[event.worker] = event
-            self._owes_early |= event.has_rows
+            self._has_unfired_changes |= event.has_rows
             # A finished partition may have grown again.
-            self._has_looked &= all(progress.state != "finished" for progress in event.progress)
+            self._has_polled_sources &= all(progress.state != "finished" for progress in event.progress)
             if self._in_flight is not None and self._silence_us:
                 self._in_flight.has_caught_up = True
-        return self._look(now_us)
+        return self._assign_and_cut_if_due(now_us)
 
     def hasten_snapshot(self, now_us: int) -> None:
         """Makes the next checkpoint due almost at once, because the input needed for a replay may be gone."""
@@ -291,12 +291,12 @@ class Ledger:
 
     def wait_us(self, now_us: int) -> int | None:
         """Returns the microseconds until a :class:`Ticked` event can have an effect, or None if it never can."""
-        if self._state == READING and (remaining_us := self._rest_us(now_us)):
+        if self._state == READING and (remaining_us := self._remaining_epoch_us(now_us)):
             return remaining_us
         deadlines = []
-        if self._has_news and not self._sealing.is_busy:
+        if self._has_changed_since_checkpoint and not self._sealing.is_busy:
             deadlines.append(self._snapshot_us + self._options.snapshot_us)
-        if self._options.early_us is not None and self._owes_early:
+        if self._options.early_us is not None and self._has_unfired_changes:
             deadlines.append(self._early_us + self._options.early_us)
         return max(0, min(deadlines) - now_us) if deadlines and self._state == READING else None
 
@@ -309,7 +309,7 @@ class Ledger:
         restores = [Restore(worker, runs, self.watermark, old_layout, self._layout) for worker in range(self._workers)]
         return [*restores, *self._partitions.assign_all(), *self._begin_epoch(now_us)]
 
-    def _lose(self, event: Lost, now_us: int) -> list[Action]:
+    def _handle_worker_loss(self, event: Lost, now_us: int) -> list[Action]:
         """Restarts all workers from the checkpoint: the lost worker's state is gone, and the others are ahead."""
         self._losses.append(now_us)
         if len(self._losses) == LOSSES_MAX and now_us - self._losses[0] < LOSSES_US:
@@ -319,7 +319,7 @@ class Ledger:
             )
         awaited = [] if self._in_flight is None else [AwaitPublished()]  # a restart removes the staged files
         self._step(LOST)
-        self._go_back(now_us)
+        self._reset_to_checkpoint(now_us)
         return [*awaited, Restart(), *self._restore(now_us)]
 
     def _begin_epoch(self, now_us: int) -> list[Action]:
@@ -327,8 +327,14 @@ class Ledger:
         if not self.is_replaying:
             reads = [Read(worker) for worker in range(self._workers)]
             # These actions delay the previous epoch's output, so leave time-based checks to the first report.
-            is_urgent = self._stop is not None or self._wants_cut or self._moves_keys or self._partitions.has_found
-            return [*self._use_tables(self._newest_tables), *reads, *(self._look(now_us) if is_urgent else ())]
+            is_urgent = (
+                self._stop is not None or self._wants_cut or self._needs_rebalance or self._partitions.has_unassigned
+            )
+            return [
+                *self._use_tables(self._newest_tables),
+                *reads,
+                *(self._assign_and_cut_if_due(now_us) if is_urgent else ()),
+            ]
         record = self._replayed[0]
         if record.epoch != self.epoch:
             raise CorruptionError(f"the journal has epoch {record.epoch}, expected {self.epoch}")
@@ -342,24 +348,28 @@ class Ledger:
 
     # ---- reading ------------------------------------------------------------------------------------
 
-    def _look(self, now_us: int) -> list[Action]:
+    def _assign_and_cut_if_due(self, now_us: int) -> list[Action]:
         """Assigns newly discovered partitions, and ends the epoch if that is forced or output is due."""
         if self._state != READING or self.is_replaying:
             return []
         options = self._options
         assignments = self._partitions.assign_found()
-        since_early_us = None if options.early_us is None or not self._owes_early else now_us - self._early_us
+        since_early_us = None if options.early_us is None or not self._has_unfired_changes else now_us - self._early_us
         is_early = since_early_us is not None and (self._wants_cut or since_early_us >= (options.early_us or 0))
         # A worker's report from before the drain request may be stale, so the drain ends one epoch later at the
         # earliest.
         is_last = self._drains and self.epoch > self._stop_epoch and self._silence_us > 0
-        is_requested = is_last or self._pauses or self._wants_cut or (self._drains and self.epoch == self._stop_epoch)
-        is_forced = is_requested or self._moves_keys or (self._stop is not None and self._partitions.has_found)
+        is_requested = (
+            is_last or self._is_stopping or self._wants_cut or (self._drains and self.epoch == self._stop_epoch)
+        )
+        is_forced = (
+            is_requested or self._needs_rebalance or (self._stop is not None and self._partitions.has_unassigned)
+        )
         is_forced |= options.cuts_when_full and self._is_full
         is_forced |= any(report.needs_cut for report in self._reports.values())
-        is_due = is_early or self._partitions.has_found or self._is_snapshot_due(now_us) or self._can_close(now_us)
+        is_due = is_early or self._partitions.has_unassigned or self._is_snapshot_due(now_us) or self._can_close(now_us)
         is_due |= self._tables != self._newest_tables
-        if not is_forced and (not is_due or self._rest_us(now_us)):
+        if not is_forced and (not is_due or self._remaining_epoch_us(now_us)):
             return [*assignments]
         self._is_early = is_early
         self._is_last = is_last
@@ -368,7 +378,7 @@ class Ledger:
         self._due_us = now_us
         return [*assignments, *self._cut(None)]
 
-    def _rest_us(self, now_us: int) -> int:
+    def _remaining_epoch_us(self, now_us: int) -> int:
         """Returns the microseconds that must pass before the current epoch may end.
 
         Without a minimum length, each row that is due at once, such as an unaggregated row or a correction, would get
@@ -380,7 +390,7 @@ class Ledger:
         if self._in_flight is not None and self._in_flight.has_caught_up:
             # Rows that arrive after the cut wait for another commit, so aim to finish staging just as this commit ends.
             return max(0, self._cut_us + min(self._flight_us, READ_US_MAX) - self._staging_us - now_us)
-        remaining_us = self._backlog.rest_us(now_us)
+        remaining_us = self._backlog.remaining_us(now_us)
         return remaining_us if remaining_us and self._input_waits else 0
 
     @property
@@ -409,13 +419,13 @@ class Ledger:
         return any(report.is_full for report in self._reports.values()) and self._partitions.ahead(0) >= self._due
 
     @property
-    def _has_news(self) -> bool:
+    def _has_changed_since_checkpoint(self) -> bool:
         """Whether an epoch was committed or rows were read since the latest checkpoint."""
         return bool(self._journal) or any(report.has_rows for report in self._reports.values())
 
     def _is_snapshot_due(self, now_us: int) -> bool:
-        is_old = self._has_news and now_us - self._snapshot_us >= self._options.snapshot_us
-        return self._moves_keys or (is_old and not self._sealing.is_busy)
+        is_old = self._has_changed_since_checkpoint and now_us - self._snapshot_us >= self._options.snapshot_us
+        return self._needs_rebalance or (is_old and not self._sealing.is_busy)
 
     def _can_close(self, now_us: int) -> bool:
         """Whether windows would close if the epoch were cut now."""
@@ -470,7 +480,9 @@ class Ledger:
         actions: list[Action] = [Keep(flight.epoch)] if flight.has_snapshot else []
         for sealed in flight.sealed:
             actions += self._take_sealed(sealed, now_us)
-        return actions + (self._publish(flight.staged, now_us) if flight.staged else self._look(now_us))
+        return actions + (
+            self._publish(flight.staged, now_us) if flight.staged else self._assign_and_cut_if_due(now_us)
+        )
 
     def _close(self, answers: list[CutDone]) -> list[Action]:
         """Determines the epoch's watermark, and returns the actions that close the windows up to it."""
@@ -536,7 +548,9 @@ class Ledger:
         outputs = _outputs_of(answers)
         record = msgspec.structs.replace(self._record, outputs=outputs)
         actions = list[Action]()
-        is_awaited = self.is_replaying or record.is_last or self._is_wanted or self._pauses or self._moves_keys
+        is_awaited = (
+            self.is_replaying or record.is_last or self._is_wanted or self._is_stopping or self._needs_rebalance
+        )
         journalled = self._replayed.popleft().outputs if self.is_replaying else None
         if journalled is None:
             record = msgspec.structs.replace(record, counters=self._count(answers))
@@ -545,7 +559,7 @@ class Ledger:
             actions.append(WriteJournal(record))
             if record.is_early:
                 self._early_us = now_us
-                self._owes_early = False
+                self._has_unfired_changes = False
         if outputs and self._overlaps and not is_awaited:
             self._in_flight = _InFlight(self.epoch)
             actions.append(BeginPublish(self.epoch, record.outputs))
@@ -561,26 +575,26 @@ class Ledger:
             self._is_wanted = False
             self._wants_cut = False
             actions.append(TellCut(self.epoch, tuple(self.cuts.values())))
-        if not self.is_replaying and (self._pauses or self._is_snapshot_due(now_us)):
-            actions += self._seal()
-        return actions if self._state == SEALING else actions + self._pass(PASSED, now_us)
+        if not self.is_replaying and (self._is_stopping or self._is_snapshot_due(now_us)):
+            actions += self._begin_checkpoint()
+        return actions if self._state == SEALING else actions + self._advance_epoch(PASSED, now_us)
 
     @property
-    def _moves_keys(self) -> bool:
+    def _needs_rebalance(self) -> bool:
         """Whether keys must be rebalanced, because the journal was written with a different number of workers."""
         return self._layout.parts != self._workers
 
     @property
-    def _pauses(self) -> bool:
+    def _is_stopping(self) -> bool:
         """Whether a resumable stop was requested, as opposed to a drain."""
         return self._stop is not None and not self._stop.drains
 
     @property
     def _drains(self) -> bool:
         """Whether a drain was requested and the list of discovered partitions is up to date."""
-        return self._stop is not None and self._stop.drains and self._has_looked
+        return self._stop is not None and self._stop.drains and self._has_polled_sources
 
-    def _seal(self) -> list[Action]:
+    def _begin_checkpoint(self) -> list[Action]:
         """Returns the actions that start a checkpoint of the current state."""
         self._sealing.begin(
             Snapshot(
@@ -596,7 +610,7 @@ class Ledger:
                 latest=self._record.latest,
             )
         )
-        is_urgent = self._pauses or self._moves_keys
+        is_urgent = self._is_stopping or self._needs_rebalance
         if is_urgent:
             self._step(HELD)
         seals = [Seal(worker, self.epoch, is_urgent) for worker in range(self._workers)]
@@ -618,14 +632,14 @@ class Ledger:
         compact = Compact(snapshot)
         if self._state != SEALING:
             return [compact]
-        if self._pauses:
+        if self._is_stopping:
             self._step(STOPPED)
             return [compact, End(is_drained=False)]
         self._step(SEALED)
-        self._go_back(now_us)  # restart to rebalance the keys
+        self._reset_to_checkpoint(now_us)  # restart to rebalance the keys
         return [compact, Restart(), *self._restore(now_us)]
 
-    def _pass(self, event: int, now_us: int) -> list[Action]:
+    def _advance_epoch(self, event: int, now_us: int) -> list[Action]:
         self._step(event)
         self.epoch += 1
         return self._begin_epoch(now_us)

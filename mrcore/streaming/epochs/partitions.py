@@ -7,7 +7,7 @@ import msgspec
 from mrcore.storage.epochs.epoch_records import PartitionCut
 from mrcore.streaming.epochs.events import Assign
 from mrcore.streaming.epochs.pauses import Pauses
-from mrcore.streaming.epochs.source_marks import SourceMarks
+from mrcore.streaming.epochs.source_marks import SourceWatermarks
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
 from mrcore.windowing.watermarks import Watermarks
 
@@ -50,10 +50,10 @@ class Partitions:
         self._pauses = None if exclude_idle_us is None else Pauses(exclude_idle_us)
         self._workers = workers
         self.next_number = snapshot.next_number
-        self._marks = SourceMarks(sources) if sources else Watermarks(is_open=True)
+        self._marks = SourceWatermarks(sources) if sources else Watermarks(is_open=True)
         self.tick(now_us)
         self.cuts = dict[str, PartitionCut]()
-        self._found = dict[str, None]()  # discovered, but not yet assigned to a worker
+        self._unassigned = dict[str, None]()  # discovered, but not yet assigned to a worker
         self.future = list(snapshot.future)
         self._take(snapshot.partitions)
         self._marks.resume(snapshot.watermark)
@@ -61,12 +61,12 @@ class Partitions:
     def tick(self, now_us: int) -> None:
         """Sets the current time for the calls that follow."""
         self._now_us = now_us
-        if isinstance(self._marks, SourceMarks):
+        if isinstance(self._marks, SourceWatermarks):
             self._marks.now_us = now_us
 
-    def of_sources(self) -> list[SourceProgress]:
+    def source_progress(self) -> list[SourceProgress]:
         """Returns the progress of each source that has event times; empty unless there are several sources."""
-        return self._marks.progress() if isinstance(self._marks, SourceMarks) else []
+        return self._marks.progress() if isinstance(self._marks, SourceWatermarks) else []
 
     @property
     def watermark(self) -> int:
@@ -82,7 +82,7 @@ class Partitions:
         """Whether the whole input has just resumed after a pause, but some partition or source is still idle."""
         if self._pauses is None or not self._pauses.has_just_ended(self._now_us):
             return False
-        has_idle_source = any(not source.is_holding for source in self.of_sources())
+        has_idle_source = any(not source.is_holding for source in self.source_progress())
         return has_idle_source or any(self._marks.state(name) == "idle" for name in self.cuts)
 
     def _put(self, name: str, state: str, watermark: int, filtered: int) -> None:
@@ -109,12 +109,12 @@ class Partitions:
         """Queues discovered partitions for assignment, unless a worker is already reading them."""
         for name in names:
             if name not in self.cuts or self._marks.state(name) == "finished":
-                self._found[name] = None
+                self._unassigned[name] = None
 
     @property
-    def has_found(self) -> bool:
+    def has_unassigned(self) -> bool:
         """Whether any discovered partition has no worker yet."""
-        return bool(self._found)
+        return bool(self._unassigned)
 
     def assign_found(self) -> list[Assign]:
         """Returns the actions that assign newly discovered partitions to workers.
@@ -122,11 +122,11 @@ class Partitions:
         A finished partition that is discovered again waits until an epoch has recorded its end, because an epoch can
         hold only one position per partition.
         """
-        if not self._found:
+        if not self._unassigned:
             return []
-        ready = [name for name in self._found if name not in self.cuts or self.cuts[name].state == "finished"]
+        ready = [name for name in self._unassigned if name not in self.cuts or self.cuts[name].state == "finished"]
         for name in ready:
-            del self._found[name]
+            del self._unassigned[name]
         return [self._begin(name, self.next_number) for name in ready]
 
     def assign_again(self, record: Epoch) -> list[Assign]:
@@ -161,7 +161,7 @@ class Partitions:
         """
         self._take(cuts)
         self._note_future(cuts)
-        for name in self._found if holds_found else ():
+        for name in self._unassigned if holds_found else ():
             # Otherwise it might block the watermark forever.
             if name in self.cuts and self.cuts[name].watermark > self.watermark:
                 self._marks.put(name, "waiting", self.cuts[name].watermark)

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.epochs.events import Sealed
 
 
-class Sealing:
+class PendingCheckpoint:
     """Collects the workers' parts of the checkpoint in progress. There is at most one at a time.
 
     Attributes:

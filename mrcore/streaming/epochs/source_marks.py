@@ -34,7 +34,7 @@ class SourceProgress(NamedTuple):
     is_holding: bool
 
 
-class SourceMarks:
+class SourceWatermarks:
     """Combines per-source watermarks, with the same methods as :class:`mrcore.windowing.watermarks.Watermarks`.
 
     Attributes:

@@ -152,16 +152,18 @@ def decode_entry(url: str, number: int, data: bytes) -> Entry:
     """Validates and decodes entry ``number`` of the state at ``url``, or raises ``CorruptionError``."""
     name = entry_name(number)
     if xxh3_64_digest(data[_CHECK_BYTES:]) != data[:_CHECK_BYTES]:
-        raise damaged(url + name, "the object fails its checksum")
+        raise corrupt_state_error(url + name, "the object fails its checksum")
     try:
         entry = msgspec.msgpack.decode(data[_CHECK_BYTES:], type=Entry)
     except msgspec.MsgspecError as error:
-        raise damaged(url + name, str(error)) from None
+        raise corrupt_state_error(url + name, str(error)) from None
     if entry.number != number or entry.base > number:
-        raise damaged(url + name, f"found journal entry {entry.number} with base {entry.base}, expected entry {number}")
+        raise corrupt_state_error(
+            url + name, f"found journal entry {entry.number} with base {entry.base}, expected entry {number}"
+        )
     return entry
 
 
-def damaged(url: str, problem: str) -> CorruptionError:
+def corrupt_state_error(url: str, problem: str) -> CorruptionError:
     """Returns the error for a missing or corrupt object of the state."""
     return CorruptionError(f"the stream's state is damaged: {shown(url)}: {problem}: {RESTORE}")

@@ -22,7 +22,7 @@ from mrcore.storage.intermediate.workdir import choose_tmp, temporary
 from mrcore.storage.job_history.stream_caches import mark_cache
 from mrcore.storage.job_history.stream_records import forget_record
 from mrcore.storage.stores import access
-from mrcore.storage.stores.lease import PermanentLease, Turn
+from mrcore.storage.stores.lease import PermanentLease, ClaimResult
 from mrcore.streaming.failover.entries import ANSWER_NAME, LEASES, NOTE_BYTES_MAX, REFUSED, SKIPPED, Letters, StoredFile
 from mrcore.streaming.failover.journal import StoreJournal
 from mrcore.streaming.failover.objects import NAME, PIECE_BYTES, StateObjects
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
     from mrcore.connectors.outages import Outages
 
-LOOK_S = 0.25
+LEASE_POLL_S = 0.25
 """The interval at which a waiting process polls the lease."""
 _NOTE_AFTER_S = 3.0  # a live holder renews its lease within this time
 
@@ -66,7 +66,7 @@ class WaitEndedError(MrcoreError):
     """The stream was stopped while it waited for its state."""
 
 
-class Holder:
+class StateHolder:
     """Holds the lease on a state in an object store, and caches the state locally.
 
     Leaving the context releases the lease and removes the cache.
@@ -98,7 +98,7 @@ class Holder:
         self._upload_numbers = itertools.count(1)
         self._stored: dict[str, tuple[tuple[int, ...], StoredFile]] = {}  # by name, with the status of the local file
 
-    def __enter__(self) -> Holder:
+    def __enter__(self) -> StateHolder:
         return self
 
     def __exit__(self, *error: object) -> None:
@@ -119,9 +119,9 @@ class Holder:
         self._objects.ask(self._objects.prepare, math.inf if is_standby else FIRST_CONTACT_S)
         began_s = time.monotonic()
         has_notified = False
-        while (turn := self._objects.ask(self._lease.try_to_claim)) is not Turn.TAKEN:
+        while (turn := self._objects.ask(self._lease.try_to_claim)) is not ClaimResult.TAKEN:
             owner = owner_of(self._lease.seen_owner)
-            if turn is Turn.ALIVE and not is_standby:
+            if turn is ClaimResult.ALIVE and not is_standby:
                 raise OutputExistsError(
                     f"the stream is already running: {shown(self.url)}: {owner} holds its state: stop it, or wait "
                     "for it with standby=True"
@@ -130,7 +130,7 @@ class Holder:
                 has_notified = True
                 activity = "standing by for" if is_standby else "waiting for the lease to expire, which belongs to"
                 note(f"{shown(self.url)}: {activity} {owner}")
-            self._stopped.wait(LOOK_S)
+            self._stopped.wait(LEASE_POLL_S)
             self._interrupt()
         self._has_lease = True
         if has_notified and is_standby:
@@ -182,7 +182,7 @@ class Holder:
                 raise MrcoreError(message)
             if self._outages.has_given_up:
                 raise Unavailable(message)
-            self._outages.note_down(NAME, Unavailable(message))
+            self._outages.record_failure(NAME, Unavailable(message))
 
     # ---- the state ----------------------------------------------------------------------------------
 

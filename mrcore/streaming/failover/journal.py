@@ -27,7 +27,7 @@ from mrcore.streaming.failover.entries import (
     SKIPPED,
     Contents,
     Entry,
-    damaged,
+    corrupt_state_error,
     decode_entry,
     encode_entry,
     entry_name,
@@ -73,7 +73,7 @@ def read_journal(objects: Objects) -> tuple[int, Contents]:
         if isinstance(contents_or_missing, Contents):
             return last, contents_or_missing
         if (newest := _last_number(objects)) == last:  # else a checkpoint may have replaced the entry
-            raise damaged(
+            raise corrupt_state_error(
                 objects.url + entry_name(contents_or_missing),
                 f"this journal entry is missing, but entry {last} depends on it",
             )
@@ -105,7 +105,7 @@ def _read_up_to(objects: Objects, last: int) -> Contents | int:
                 f"this journal entry is based on entry {entry.base}, but the newest entry, {last}, is based on entry "
                 f"{newest.base}"
             )
-            raise damaged(objects.url + entry_name(entry.number), problem)
+            raise corrupt_state_error(objects.url + entry_name(entry.number), problem)
         if entry.number != entry.base:
             contents = contents.plus(entry.contents)
     return contents
@@ -140,7 +140,7 @@ class StoreJournal:
             self._last, contents = read_journal(self._objects)
             if not self._last and (leftovers := self._objects.names(FILES) or self._objects.names(SKIPPED)):
                 self._check_lease()
-                raise damaged(
+                raise corrupt_state_error(
                     self._objects.url + JOURNAL,
                     f"the journal is empty, although the state contains {shown(leftovers[0])}",
                 )

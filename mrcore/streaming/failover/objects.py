@@ -23,7 +23,7 @@ from mrcore.streaming.failover.entries import (
     VERSION,
     Marker,
     StoredFile,
-    damaged,
+    corrupt_state_error,
 )
 
 TYPE_CHECKING = False
@@ -78,7 +78,7 @@ class StateObjects:
             else:
                 stop_checks[thread] = outer
 
-    def _each(self, work: Callable[[S], T], items: Sequence[S], concurrency: int) -> list[T]:
+    def _map_with_retries(self, work: Callable[[S], T], items: Sequence[S], concurrency: int) -> list[T]:
         """Applies ``work`` to the items in parallel and returns the results. Only unfinished items are retried."""
         results: dict[int, T] = {}
 
@@ -158,7 +158,7 @@ class StateObjects:
 
     def read(self, names: Sequence[str]) -> list[bytes | None]:
         """Returns the bytes of entries; None for each one that does not exist."""
-        return self._each(self._read, names, _READS)
+        return self._map_with_retries(self._read, names, _READS)
 
     def _read(self, name: str) -> bytes | None:
         """Returns an object's contents, or None if it is absent or was deleted or replaced during the read."""
@@ -166,7 +166,7 @@ class StateObjects:
         if (metadata := access.head(url)) is None:
             return None
         if metadata.size > ENTRY_BYTES_MAX:
-            raise damaged(
+            raise corrupt_state_error(
                 url, f"the object has {metadata.size:,} bytes, but a journal entry has at most {ENTRY_BYTES_MAX:,}"
             )
         try:
@@ -203,7 +203,7 @@ class StateObjects:
                 access.put(self.url + FILES + key, file)
             return StoredFile(name, key, status.st_size, check.intdigest(), status.st_mtime_ns)
 
-        return self._each(upload_one, keys, TRANSFERS)
+        return self._map_with_retries(upload_one, keys, TRANSFERS)
 
     def put(self, name: str, path: bytes) -> None:
         """Creates or replaces an object with the bytes of a file."""
@@ -216,14 +216,16 @@ class StateObjects:
         Raises:
             CorruptionError: a file is missing or corrupt.
         """
-        self._each(lambda file: self._download(os.path.join(folder, file.name.encode()), file), files, TRANSFERS)
+        self._map_with_retries(
+            lambda file: self._download(os.path.join(folder, file.name.encode()), file), files, TRANSFERS
+        )
 
     def _download(self, path: bytes, stored: StoredFile) -> None:
         url = self.url + FILES + stored.key
         if (metadata := access.head(url)) is None:
-            raise damaged(url, f"the object that stores the file {stored.name} is missing")
+            raise corrupt_state_error(url, f"the object that stores the file {stored.name} is missing")
         if metadata.size != stored.size:
-            raise damaged(url, f"the object has {metadata.size:,} bytes, expected {stored.size:,}")
+            raise corrupt_state_error(url, f"the object has {metadata.size:,} bytes, expected {stored.size:,}")
         check = xxh3_64()
         with writing(path):
             os.makedirs(os.path.dirname(path), 0o700, exist_ok=True)
@@ -236,4 +238,4 @@ class StateObjects:
                     file.write(piece)
             os.utime(path, ns=(stored.modified_ns, stored.modified_ns))
         if check.intdigest() != stored.check:
-            raise damaged(url, "the object fails its checksum")
+            raise corrupt_state_error(url, "the object fails its checksum")

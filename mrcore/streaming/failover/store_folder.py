@@ -16,7 +16,7 @@ from mrcore.storage.filesystem.files import reading
 from mrcore.storage.filesystem.small_files import read_own_file, replace_file
 from mrcore.storage.journals.disk import RealDisk
 from mrcore.storage.journals.journal import open_journal
-from mrcore.streaming.failover.entries import JOURNAL, NOTE_BYTES_MAX, NOTE_NAME, Contents, Letters, damaged
+from mrcore.streaming.failover.entries import JOURNAL, NOTE_BYTES_MAX, NOTE_NAME, Contents, Letters, corrupt_state_error
 from mrcore.streaming.runner.state_folder import PROGRAM, RUNS, StateFolder, decode_identity, decode_records
 from mrcore.streaming.runner.stored_functions import FILE as FUNCTIONS
 from mrcore.streaming.state.table_files import TABLES, table_path
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
     from mrcore.storage.epochs.epoch_records import Epoch, Record
     from mrcore.storage.journals.journal_file import Position
-    from mrcore.streaming.failover.holder import Holder
+    from mrcore.streaming.failover.holder import StateHolder
     from mrcore.streaming.runner.state_folder import Identity
 
 NOTES_S = 2.0
@@ -43,11 +43,13 @@ def checked_state(url: str, contents: Contents) -> tuple[Identity, list[Record]]
     """
     identity = decode_identity(url.encode(), contents.identity)
     if not re.fullmatch("[0-9a-f]{16}", identity.id):
-        raise damaged(url + JOURNAL, f"the stream's ID is {identity.id[:40]!r}, expected 16 hexadecimal digits")
+        raise corrupt_state_error(
+            url + JOURNAL, f"the stream's ID is {identity.id[:40]!r}, expected 16 hexadecimal digits"
+        )
     records = decode_records(url.encode(), contents.records, None)
     present = {file.name for file in contents.files}
     if missing := [name for name in _files_of(records) if name not in present]:
-        raise damaged(
+        raise corrupt_state_error(
             url + JOURNAL,
             f"the journal needs the file {missing[0][:200]!r}, but does not record which object stores it",
         )
@@ -60,7 +62,7 @@ def counters_of(url: str, contents: Contents, last: Record) -> dict[str, int]:
     return dead_letters.with_refused(dict(last.counters), refusals.refused)
 
 
-def fill_cache(holder: Holder) -> None:
+def fill_cache(holder: StateHolder) -> None:
     """Builds a local state directory in the holder's cache from the contents of the store."""
     contents = holder.journal.contents
     if not contents.identity:
@@ -91,7 +93,7 @@ class StoreFolder(StateFolder):
     A first start or an upgrade changes only the cache. :meth:`commit` then stores all of those changes in one entry.
     """
 
-    def __init__(self, holder: Holder, identity: Identity) -> None:
+    def __init__(self, holder: StateHolder, identity: Identity) -> None:
         super().__init__(holder.cache, identity, "epoch")
         self._holder = holder
         self._opened_with = list(self.records)  # a copy, because recovery replaces self.records
@@ -126,7 +128,7 @@ class StoreFolder(StateFolder):
         """Marks the stream as finished, so that standbys know that nothing is left to do."""
         self._holder.journal.append(Contents(notes=self._notes(), is_finished=True))
 
-    def look_after(self, sync_output: Callable[[], None]) -> bool:
+    def poll_background_work(self, sync_output: Callable[[], None]) -> bool:
         """Checks the lease and stores the sinks' progress before the base class's periodic maintenance.
 
         Blocks while the lease cannot be renewed.
@@ -134,7 +136,7 @@ class StoreFolder(StateFolder):
         self.check_recent()
         if time.monotonic() - self._noted_s >= NOTES_S:
             self._store_notes()
-        return super().look_after(sync_output)
+        return super().poll_background_work(sync_output)
 
     def sync_refusal_log(self, path: bytes, offset: int) -> None:
         self._holder.upload_refusals(path, offset)

@@ -11,24 +11,24 @@ import msgspec
 
 from mrcore.connectors.files.delegation import FilesProxy, IsFree, LineageDelegator
 from mrcore.connectors.files.identity import Position
-from mrcore.connectors.files.wake_up import WakeUp
+from mrcore.connectors.files.wake_up import InotifyWatcher
 from mrcore.connectors.partitions import PartitionEnumerator, PartitionOpener
 from mrcore.connectors.sources import StreamSource
-from mrcore.streaming.worker.reading import reading_of
+from mrcore.streaming.worker.reading import reader_factory_for
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.connectors.files.cut import Cut
-    from mrcore.connectors.files.followed import Followed
+    from mrcore.connectors.files.followed import FileFollower
     from mrcore.connectors.files.lineage import Lineage
-    from mrcore.connectors.partitions import EnumeratorPlace, PartitionReader, WorkerPlace
+    from mrcore.connectors.partitions import EnumeratorContext, PartitionReader, OpenerContext
     from mrcore.storage.epochs.epoch_records import FutureRows
 
 
 class FileSource(StreamSource):
-    """A source of growing files. Takes the arguments of :class:`mrcore.connectors.files.followed.Followed`."""
+    """A source of growing files. Takes the arguments of :class:`mrcore.connectors.files.followed.FileFollower`."""
 
     is_local = True
 
@@ -39,17 +39,17 @@ class FileSource(StreamSource):
     def __reduce__(self) -> tuple[type[FileSource], tuple[tuple[()]]]:
         return FileSource, ((),)  # a worker gets all that it needs with each lineage
 
-    def open_enumerator(self, place: EnumeratorPlace) -> PartitionEnumerator:
-        from mrcore.connectors.files.followed import Followed
+    def open_enumerator(self, place: EnumeratorContext) -> PartitionEnumerator:
+        from mrcore.connectors.files.followed import FileFollower
 
-        return _FileEnumerator(Followed(self._paths, on_gap=place.on_gap, state=place.state, **self._options))
+        return _FileEnumerator(FileFollower(self._paths, on_gap=place.on_gap, state=place.state, **self._options))
 
-    def open_partitions(self, place: WorkerPlace) -> PartitionOpener:
+    def open_partitions(self, place: OpenerContext) -> PartitionOpener:
         return FileOpener(place)
 
 
 class _FileEnumerator(PartitionEnumerator):
-    def __init__(self, followed: Followed) -> None:
+    def __init__(self, followed: FileFollower) -> None:
         self._followed = followed
         self._delegator = LineageDelegator(followed.files)
         self._found: dict[str, Lineage] = {}  # discovered, but not yet assigned to a worker
@@ -60,16 +60,16 @@ class _FileEnumerator(PartitionEnumerator):
     def clear(self) -> bool:
         return self._followed.clear()
 
-    def look(self, now_s: float) -> Sequence[str]:
-        self._found |= {lineage.name: lineage for lineage in self._followed.look(now_s)}
+    def discover(self, now_s: float) -> Sequence[str]:
+        self._found |= {lineage.name: lineage for lineage in self._followed.discover(now_s)}
         return list(self._found)
 
     def hand_over(self, name: str, send: Callable[[Any], None], *, is_remote: bool) -> Lineage | bytes:
         lineage = self._found.pop(name, None) or self._followed.find_again(name)
         return self._delegator.delegate(lineage, send) if is_remote else lineage
 
-    def take(self, worker: int, note: Any) -> bool:
-        return self._delegator.take(worker, note)
+    def on_worker_message(self, worker: int, note: Any) -> bool:
+        return self._delegator.on_worker_message(worker, note)
 
     def finish(self) -> None:
         self._followed.finish()
@@ -93,11 +93,11 @@ class _FileEnumerator(PartitionEnumerator):
 
 
 class FileOpener(PartitionOpener):
-    """Opens a :class:`mrcore.connectors.files.growing.Growing`, or a lineage that another process has delegated."""
+    """Opens a :class:`mrcore.connectors.files.growing.GrowingFiles`, or a lineage that another process has delegated."""
 
-    def __init__(self, place: WorkerPlace) -> None:
-        self._open = reading_of(place.rows, place.memory)
-        self._wake_up = WakeUp() if place.is_remote else None
+    def __init__(self, place: OpenerContext) -> None:
+        self._open = reader_factory_for(place.rows, place.memory)
+        self._wake_up = InotifyWatcher() if place.is_remote else None
         self._proxy = None
         if self._wake_up is not None:
             self._proxy = FilesProxy(lambda note: place.tell(note, isinstance(note, IsFree)), self._wake_up)
@@ -108,7 +108,7 @@ class FileOpener(PartitionOpener):
             start = start.began
         return self._open(handle if self._proxy is None else self._proxy.receive(handle), start, records)
 
-    def hear(self, message: bytes) -> None:
+    def on_enumerator_message(self, message: bytes) -> None:
         """Handles the coordinator's request to stop following a path at the current end of its files."""
         assert self._proxy is not None
         self._proxy.finish(message)
@@ -118,8 +118,8 @@ class FileOpener(PartitionOpener):
 
     def clear(self) -> None:
         if self._wake_up is not None:
-            self._wake_up.take()
+            self._wake_up.read_events()
 
-    def rest(self) -> None:
+    def on_pause(self) -> None:
         if self._proxy is not None:  # otherwise copies of files that were already read would be treated as new
-            self._proxy.tell_reached()
+            self._proxy.report_progress()

@@ -9,7 +9,7 @@ from mrcore.streaming.inputs.files import FileOpener
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.connectors.listen.listener import Listener
-    from mrcore.connectors.partitions import EnumeratorPlace, PartitionEnumerator, PartitionOpener, WorkerPlace
+    from mrcore.connectors.partitions import EnumeratorContext, PartitionEnumerator, PartitionOpener, OpenerContext
 
 
 class ListeningSource(StreamSource):
@@ -21,8 +21,8 @@ class ListeningSource(StreamSource):
         self._listener = listener
         self._is_durable = is_durable
 
-    def open_enumerator(self, place: EnumeratorPlace) -> PartitionEnumerator:
+    def open_enumerator(self, place: EnumeratorContext) -> PartitionEnumerator:
         return ListeningEnumerator(self._listener, is_durable=self._is_durable, state=place.state)
 
-    def open_partitions(self, place: WorkerPlace) -> PartitionOpener:
+    def open_partitions(self, place: OpenerContext) -> PartitionOpener:
         return FileOpener(place)

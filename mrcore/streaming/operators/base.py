@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     TakeKeys = Callable[[list[bytes]], None]
     """Takes the sort keys of the next rows."""
 
-ROW_BITS = 40  # the bits of a row's number within its partition, as in mrcore.kernels.streaming.windows.Numbers
+ROW_BITS = 40  # the bits of a row's number within its partition, as in mrcore.kernels.streaming.windows.RowNumberer
 
 
 class StatefulOperator:

@@ -81,8 +81,8 @@ class ElementInput:
         # The number of the element whose buffered results are being passed to the sink, or -1.
         self._passing = -1
         self._names = () if reading.source is None else tuple([column.name for column in reading.source.columns])
-        self._made: list[Any] = []
-        self._rest: Chain | None = None  # receives the buffered results; None until buffering starts
+        self._buffered_results: list[Any] = []
+        self._sink_chain: Chain | None = None  # receives the buffered results; None until buffering starts
         self._retried: tuple[int, int] | None = None  # the last line that was retried without its failing words
         self._feed: Any
         self._keys: KeyFeed | None = None
@@ -130,8 +130,8 @@ class ElementInput:
         if name != self._name:
             self._name = name
             self.ctx.open(os.fsencode(name), lambda: self.number)
-        if (bad := bad_rows.current()).is_careful or self._rest is not None:
-            self._take_carefully(batch, first, bad)
+        if (bad := bad_rows.current()).is_careful or self._sink_chain is not None:
+            self._run_isolating_failures(batch, first, bad)
             return
         with UserCode(self.where, self._memory):
             self._run(batch, first)
@@ -152,24 +152,28 @@ class ElementInput:
     def _hold_back(self) -> Chain:
         """Redirects the functions' results to a buffer, and returns the chain that passes them on to the sink."""
         steps = record_steps(self._reading.program, self.ctx)
-        hold = (lambda element: self._made.append(_copied(element))) if self._yields else self._made.append
+        hold = (
+            (lambda element: self._buffered_results.append(_copied(element)))
+            if self._yields
+            else self._buffered_results.append
+        )
         self._connect(Chain((*steps, ("filter", hold)), Sink(), self.ctx))
         return Chain(self._last, self._sink, self.ctx)
 
-    def _take_carefully(self, batch: Any, first: int, bad: bad_rows.BadRows) -> None:
+    def _run_isolating_failures(self, batch: Any, first: int, bad: bad_rows.BadRows) -> None:
         """Runs the functions on a batch so that a row on which they fail can be skipped without partial output."""
         rows = self._rows_of(batch)
-        if not (self._rest or self._yields or self._has_words) and (rows is not None or self._keys is not None):
-            self._take_around(batch if rows is None else rows, first, bad)
+        if not (self._sink_chain or self._yields or self._has_words) and (rows is not None or self._keys is not None):
+            self._run_skipping_failures(batch if rows is None else rows, first, bad)
             return
-        sink_chain = self._rest or self._hold_back()
-        self._rest = sink_chain
+        sink_chain = self._sink_chain or self._hold_back()
+        self._sink_chain = sink_chain
         # A piece is a range of rows or lines. These are the offsets of the rows or lines in the batch.
-        offsets: Sequence[int] = range(batch.rows + 1) if self._keys is None else _places_of_lines(batch)
+        offsets: Sequence[int] = range(batch.rows + 1) if self._keys is None else _line_offsets(batch)
         pieces = self._pieces(offsets, first, bad.history.known)
         retry_stack = list[tuple[int, int]]()
         feed = self._feed
-        results = self._made
+        results = self._buffered_results
         while True:
             try:
                 with UserCode(self.where, self._memory):
@@ -190,7 +194,7 @@ class ElementInput:
                 if not self._recover(error, piece, retry_stack, first + start - bad.first, bad):
                     return
 
-    def _take_around(self, batch: Any, first: int, bad: bad_rows.BadRows) -> None:
+    def _run_skipping_failures(self, batch: Any, first: int, bad: bad_rows.BadRows) -> None:
         """Runs a list of rows, or lines of text, resuming after each one that fails.
 
         Each row must produce at most one element, so that a failure leaves no partial output.
@@ -216,7 +220,7 @@ class ElementInput:
     def _reason_of(self, error: UserCodeError) -> str:
         """Returns why the current element failed, or re-raises the error if the element is not its cause."""
         reason = bad_rows.reason_of(error, self.where())
-        if not bad_rows.is_of_row(error) or reason == str(error):  # the sink may run a function on many rows
+        if not bad_rows.is_row_error(error) or reason == str(error):  # the sink may run a function on many rows
             raise error
         return reason
 
@@ -269,7 +273,8 @@ class ElementInput:
         """
         (start, stop) = piece
         keys = self._reading.keys
-        sink_failed = self._passing >= 0 and len(self._made) > 1  # the sink has refused one of several elements
+        # The sink has refused one of several elements.
+        sink_failed = self._passing >= 0 and len(self._buffered_results) > 1
         reason = self._reason_of(error)
         skipped_words = self._feed.skip or set()
         if sink_failed and stop - start > 1:
@@ -293,7 +298,7 @@ class ElementInput:
         return True
 
 
-def _places_of_lines(text: memoryview) -> list[int]:
+def _line_offsets(text: memoryview) -> list[int]:
     """Returns where each line begins, and the end of the last one."""
     return [0, *[line.end() for line in _LINE.finditer(text)]]
 

@@ -141,7 +141,7 @@ class ColumnFeed:
             raise error
 
 
-class FedRows:
+class SourceFunctionRows:
     """Runs Python functions on a source's elements and forwards the results as column batches.
 
     Args:
@@ -199,10 +199,10 @@ class FedRows:
         self.surplus = max(self.surplus, int(read_state(path)))
 
 
-class PassedLines:
+class SourceFunctionLines:
     """Runs Python functions on a source's elements and forwards the results as a sink's lines.
 
-    The arguments and ``source`` are as in :class:`FedRows`.
+    The arguments and ``source`` are as in :class:`SourceFunctionRows`.
     """
 
     def __init__(self, functions: SourceFunctions, forward: Take, memory: int) -> None:

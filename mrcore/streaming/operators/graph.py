@@ -19,9 +19,9 @@ from mrcore.errors import MrcoreError
 from mrcore.streaming import program as spec
 from mrcore.streaming.operators.base import ROW_BITS
 from mrcore.streaming.operators.functions import (
-    FedRows,
+    SourceFunctionRows,
     MappedResults,
-    PassedLines,
+    SourceFunctionLines,
     ResultFunctions,
     SourceFunctions,
     write_count,
@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     Functions = Mapping[str, Any]
     """The Python code of each operator, by operator name: user functions, and fallbacks for native code."""
 
-LEAST_BYTES = 8 << 20
+AGGREGATE_BYTES_MIN = 8 << 20
 RESERVED_BYTES = 16 << 20
 """Aggregates get half of a worker's memory. In a budget below 160 MiB, the other half is too little for Python, the
 readers and the merges, so they take less: 20 MiB of 64."""
@@ -87,8 +87,8 @@ class OperatorGraph:
         states: all checkpointed objects, by their name in checkpoints.
         fed: the function operators that turn a source's elements into rows, by name.
         watermarks: the watermark up to which each stateful operator has closed.
-        made: the number of rows that each stateful operator has emitted. The worker resets it.
-        taken: the number of rows that each stateful operator has received. The worker resets it.
+        rows_emitted: the number of rows that each stateful operator has emitted. The worker resets it.
+        rows_received: the number of rows that each stateful operator has received. The worker resets it.
     """
 
     def __init__(
@@ -106,7 +106,7 @@ class OperatorGraph:
         self._memory = memory
         self._readers: dict[str, list[Take]] = {operator.name: [] for operator in program.operators}
         self._steps: list[NativeSteps] = []
-        self._lines: list[PassedLines] = []
+        self._lines: list[SourceFunctionLines] = []
         self._later_clocks: list[Any] = []  # clocks that assign new event times to operator results
         self._tied_inputs: list[tuple[KeyedRows, int]] = []  # inputs whose rows may tie in time and order
         self._is_ordered = True  # applies to the epoch that is being closed
@@ -120,10 +120,10 @@ class OperatorGraph:
         self.entries = {source.number: SourceEntry(source, program) for source in program.sources}
         self.stateful: dict[str, StatefulOperator] = {}
         self.states: dict[str, State] = {}
-        self.fed: dict[str, FedRows] = {}
+        self.fed: dict[str, SourceFunctionRows] = {}
         self.watermarks = dict.fromkeys([operator.name for operator in program.stateful], TIME_MIN)
-        self.made = dict.fromkeys(self.watermarks, 0)
-        self.taken = dict.fromkeys(self.watermarks, 0)
+        self.rows_emitted = dict.fromkeys(self.watermarks, 0)
+        self.rows_received = dict.fromkeys(self.watermarks, 0)
         deduplicated_sources = [
             (source, *edge_and_clock) for source in program.sources if (edge_and_clock := program.clock_of_ids(source))
         ]
@@ -220,7 +220,7 @@ class OperatorGraph:
                     take_keys(keys)
             for take in readers:
                 take(batch, partition, first)
-        self.made[name] += count
+        self.rows_emitted[name] += count
 
     def restore(self, name: str, path: bytes, segment: int, watermark: int) -> None:
         """Loads one run of a checkpoint, given the watermark of its operator."""
@@ -233,8 +233,8 @@ class OperatorGraph:
     def _connect(self, operator: spec.OperatorSpec, number: int, take: Take) -> None:
         """Routes the rows of an operator's input ``number`` through that input's steps to ``take``."""
         edge = operator.inputs[number]
-        if operator.name in self.taken:
-            take = functools.partial(_count, self.taken, operator.name, take)
+        if operator.name in self.rows_received:
+            take = functools.partial(_count, self.rows_received, operator.name, take)
         if self._program.adds_rows(operator, edge):
             numbering = RowNumbers(take)
             self.states[f"numbers of {operator.name} {number}"] = numbering
@@ -243,7 +243,7 @@ class OperatorGraph:
             columns = self._program.columns_of(edge.origin)
             assert columns is not None
             if (keys := self._keys_of_steps.get((operator.name, number))) is None:
-                steps = NativeSteps(columns, edge.steps, are_tried=self._is_tried(edge))
+                steps = NativeSteps(columns, edge.steps, are_tried=self._is_prechecked(edge))
             else:
                 from mrcore.streaming.operators.sort_keys import TracedSteps
 
@@ -285,7 +285,7 @@ class OperatorGraph:
         has_steps = any(isinstance(step, Explode | Lookup | Clock) for step in edge.steps)
         return self._program.source_of(edge) is None and (has_functions or has_steps)
 
-    def _is_tried(self, edge: spec.Input) -> bool:
+    def _is_prechecked(self, edge: spec.Input) -> bool:
         """Whether the rows on which an input's first steps would fail are detected before they reach those steps."""
         return isinstance(self._program.named[edge.origin], spec.Source) or edge.origin in self.fed
 
@@ -297,7 +297,7 @@ class OperatorGraph:
         elif clock is not None:
             self._later_clocks.append(clock)
 
-    def _read_by(self, edge: spec.Input, reader: Any) -> None:
+    def _connect_to_source(self, edge: spec.Input, reader: Any) -> None:
         """Connects a source directly to an operator that runs its input's steps itself."""
         source = self._program.named[edge.origin]
         assert isinstance(source, spec.Source)
@@ -319,7 +319,7 @@ class OperatorGraph:
         """Creates and connects an operator that runs Python functions."""
         (edge,) = operator.inputs
         functions = self._functions[operator.name]
-        forward = functools.partial(_give, self._readers[operator.name])
+        forward = functools.partial(_fan_out, self._readers[operator.name])
         if isinstance(functions, ResultFunctions):
             mapped = MappedResults(functions, self._program.columns_in(edge), operator.columns, forward)
             mapped.keys = self._keys_of_functions.get(operator.name)
@@ -328,8 +328,8 @@ class OperatorGraph:
         assert isinstance(functions, SourceFunctions)
         functions = self._with_rows_read(operator)
         if operator.columns is None:
-            self._lines.append(PassedLines(functions, forward, self._memory // 2))
-            self._read_by(edge, self._lines[-1])
+            self._lines.append(SourceFunctionLines(functions, forward, self._memory // 2))
+            self._connect_to_source(edge, self._lines[-1])
             return
         readers = [
             other
@@ -337,16 +337,16 @@ class OperatorGraph:
             if any(other_edge.origin == operator.name for other_edge in other.inputs)
         ]
         numbers_rows = any(isinstance(reader, spec.Aggregate) for reader in readers)
-        fed = FedRows(functions, operator.columns, forward, self._memory // 2, numbers_rows=numbers_rows)
+        fed = SourceFunctionRows(functions, operator.columns, forward, self._memory // 2, numbers_rows=numbers_rows)
         self.fed[operator.name] = fed
         self.states[operator.name] = fed
-        self._read_by(edge, fed)
+        self._connect_to_source(edge, fed)
 
     def _add_stateful(self, operator: spec.Stateful) -> StatefulOperator:
         """Creates and connects a stateful operator, with its share of the memory budget."""
         stateful_count = len(self._program.stateful)
         half_budget = self._memory // 2 - self._ids_memory
-        memory = min(half_budget, max(LEAST_BYTES, (half_budget - RESERVED_BYTES) * 5 // 4))
+        memory = min(half_budget, max(AGGREGATE_BYTES_MIN, (half_budget - RESERVED_BYTES) * 5 // 4))
         if isinstance(operator, spec.Keyed):
             keyed_count = sum([isinstance(other, spec.Keyed) for other in self._program.stateful])
             stateful_budget = (self._memory - self._ids_memory - KEYED_RESERVED_BYTES) * 3 // 4
@@ -358,7 +358,7 @@ class OperatorGraph:
         if isinstance(operator, spec.Aggregate):
             return self._add_aggregate(operator, memory // stateful_count)
         aggregate = self._python_aggregate(operator, memory // stateful_count)
-        self._read_by(operator.inputs[0], aggregate)
+        self._connect_to_source(operator.inputs[0], aggregate)
         self._note_clock(operator.inputs[0], aggregate.clock)
         return aggregate
 
@@ -394,7 +394,7 @@ class OperatorGraph:
         has_simple_input = len(operator.inputs) == 1 and not self._program.adds_rows(operator, edge)
         if (
             has_simple_input
-            and self._is_tried(edge)
+            and self._is_prechecked(edge)
             and not has_join
             and sum(isinstance(step, Clock) for step in edge.steps) < 2
         ):
@@ -403,7 +403,7 @@ class OperatorGraph:
             fused = operator_class(operator, columns, edge.steps, memory, self._folder)
             self._note_clock(edge, fused.clock)
             self._readers[edge.origin].append(fused.take)
-            del self.taken[operator.name]  # an extra call to count the input rows would reduce throughput
+            del self.rows_received[operator.name]  # an extra call to count the input rows would reduce throughput
             return fused
         aggregate = operator_class(operator, self._program.columns_in(edge), (), memory, self._folder)
         for number in range(len(operator.inputs)):
@@ -414,13 +414,13 @@ class OperatorGraph:
         if isinstance(operator, spec.Count):
             from mrcore.streaming.operators.running_counts import RunningCounts
 
-            del self.taken[operator.name]
+            del self.rows_received[operator.name]
             return RunningCounts(operator.keys, operator.least, memory, self._folder)
         from mrcore.streaming.operators.late_sessions import LateSessionRows
         from mrcore.streaming.operators.python_groups import PythonGroups
         from mrcore.streaming.operators.running_pairs import RunningPairs
 
-        del self.taken[operator.name]
+        del self.rows_received[operator.name]
         if operator.kind == "groups":
             rows = self._rows_read(operator.inputs[0])
             assert rows is not None
@@ -462,7 +462,7 @@ def _run_steps(steps: NativeSteps, take: Take, advances_first: bool, batch: Any,
         raise MrcoreError(str(error)) from error
 
 
-def _give(readers: list[Take], batch: Any, partition: int, first: int) -> None:
+def _fan_out(readers: list[Take], batch: Any, partition: int, first: int) -> None:
     for take in readers:
         take(batch, partition, first)
 

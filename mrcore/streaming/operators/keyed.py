@@ -19,7 +19,7 @@ from mrcore.engine.keyed.stores import BLOCK_BYTES
 from mrcore.kernels.streaming.part_order import column_keys
 from mrcore.kernels.streaming.sorted_records import divide_by_hash
 from mrcore.streaming.operators.base import ROW_BITS, StatefulOperator
-from mrcore.streaming.state.sorted_runs import SpillPaths, begun
+from mrcore.streaming.state.sorted_runs import SpillPaths, start_first_slice
 from mrcore.streaming.worker import bad_rows
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
 
@@ -120,7 +120,7 @@ class KeyedRows(StatefulOperator):
 
     def write(self, path: bytes) -> Iterator[StateRun | None]:
         self._paths.follow(path)
-        return itertools.chain(self._buffer.checkpoint(), *map(begun, self._operator.checkpoint()))
+        return itertools.chain(self._buffer.checkpoint(), *map(start_first_slice, self._operator.checkpoint()))
 
     def restore(self, path: bytes, segment: int, watermark: int) -> None:
         file = RunFile(path, is_named=True)

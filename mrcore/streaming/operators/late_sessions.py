@@ -45,7 +45,7 @@ WAITING = b"-waiting.run"
 CHUNK_BYTES = 256 << 10  # the bytes of rows that are sorted or processed at a time
 _A_LATE_ROW = "a late row"
 # A pending row's sort key: watermark - TIME_MIN, partition, and the two halves of the position.
-_TURN = struct.Struct(">Q12sQQ")
+_PENDING_KEY = struct.Struct(">Q12sQQ")
 
 
 class LateFunctions(NamedTuple):
@@ -92,7 +92,7 @@ class LateSessionRows(StatefulOperator):
         self._untimed = 0
         self._partition = ""
         self._number = 0  # the position of the current input element
-        self._made = 0  # the rows produced from that element so far
+        self._rows_of_element = 0  # the rows produced from that element so far
 
     @property
     def clock(self) -> PartitionClock:
@@ -117,11 +117,11 @@ class LateSessionRows(StatefulOperator):
         self._clock.take(time)
         if self._input.number != self._number:
             self._number = self._input.number
-            self._made = 0
+            self._rows_of_element = 0
         for result in functions.between({**row, TIMES[0]: time, TIMES[1]: watermark}):
             event_time, arrival_watermark = map(result.pop, TIMES)
-            position = self._number << 32 | self._made  # unique even if an element yields several rows
-            self._made += 1
+            position = self._number << 32 | self._rows_of_element  # unique even if an element yields several rows
+            self._rows_of_element += 1
             self._store.take(
                 Queued(arrival_watermark, self._partition, position, (functions.key_of(result), event_time, result))
             )
@@ -183,7 +183,7 @@ class _Sessions:
 
     def take(self, row: Queued[tuple[Any, int, Any]]) -> None:
         """Buffers a row until the stream's watermark passes the watermark at which the row arrived."""
-        sort_key = _TURN.pack(row.watermark - TIME_MIN, row.partition.encode(), *divmod(row.position, 1 << 32))
+        sort_key = _PENDING_KEY.pack(row.watermark - TIME_MIN, row.partition.encode(), *divmod(row.position, 1 << 32))
         self._new.append((sort_key, event := dumps_by_name(row.event)))
         self._size = self._size + len(sort_key) + len(event)
         self.due = min(self.due, row.watermark + 1)
@@ -208,7 +208,7 @@ class _Sessions:
         border = None if watermark == TIME_MAX else (watermark - TIME_MIN).to_bytes(8)
         for block in self._take_before(border):
             events = read_groups([block])
-            rows = [(_TURN.unpack(sort_key)[0] + TIME_MIN, *loads(event)) for sort_key, (event,) in events]
+            rows = [(_PENDING_KEY.unpack(sort_key)[0] + TIME_MIN, *loads(event)) for sort_key, (event,) in events]
             for number in self._late_among(rows):
                 yield rows[number][3]
         self.waiting.runs = [run for run in self.waiting.runs if not run.is_empty]

@@ -35,7 +35,10 @@ class NativeSessions(StatefulOperator):
     keeps_keys = True
 
     is_prompt = False
-    """The ``prompt`` argument of :meth:`mrcore.streaming.state.session_state.SessionState.look`. Set only in tests."""
+    """The ``prompt`` argument of :meth:`mrcore.streaming.state.session_state.SessionState.emit_due`.
+
+    Set only in tests.
+    """
 
     def __init__(
         self, aggregate: Aggregate, columns: tuple[Column, ...], steps: tuple[RowStep, ...], memory: int, folder: bytes
@@ -61,7 +64,7 @@ class NativeSessions(StatefulOperator):
 
         Emitting scans all open sessions, so nothing is due during a cool-down period after each scan.
         """
-        return TIME_MAX if self._pace.rests else min(self._pieces.due, self._state.due)
+        return TIME_MAX if self._pace.is_paused else min(self._pieces.due, self._state.due)
 
     def take(self, batch: Columns, partition: int, first: int) -> None:
         self._pieces.begin(partition, first)
@@ -83,7 +86,7 @@ class NativeSessions(StatefulOperator):
 
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[Columns]:
         with self._pace:
-            yield from self._state.look(closed[0], self._watermark, early=self._is_early, prompt=self.is_prompt)
+            yield from self._state.emit_due(closed[0], self._watermark, early=self._is_early, prompt=self.is_prompt)
 
     def write(self, path: bytes) -> Sequence[StateRun]:
         return () if self._state.is_empty else runs_in(path, self._state.write(path, self._watermark))

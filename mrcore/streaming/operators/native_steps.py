@@ -110,7 +110,7 @@ class ResultSteps:
         """Runs steps that can fail, skipping the failing rows and counting all rows for the bad-row rate."""
         bad = bad_rows.current()
         before = bad.results
-        if (results := _made_of(batch, self._pipeline)) is None:
+        if (results := _try_pipeline(batch, self._pipeline)) is None:
             results = itertools.chain.from_iterable(map(self._pipeline.run, self._without_failing(batch, bad)))
         yield from results
         bad.results = before + batch.rows
@@ -129,7 +129,7 @@ class ResultSteps:
         yield failing.rows_of(batch, start, batch.rows)
 
 
-def _made_of(batch: Columns, pipeline: RowPipeline) -> Iterable[Columns] | None:
+def _try_pipeline(batch: Columns, pipeline: RowPipeline) -> Iterable[Columns] | None:
     """Runs a pipeline on a batch and returns the results, or None if a step fails on any row."""
     if pipeline.fails_late:
         return None if pipeline.fails_on(batch) else pipeline.run(batch)

@@ -8,7 +8,7 @@ from mrcore.engine.rows.group_layout import layout_of, overlap_of
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import BudgetError, MrcoreError
 from mrcore.formats.row_form import Column
-from mrcore.kernels.streaming.windows import Numbers, Places
+from mrcore.kernels.streaming.windows import RowNumberer, PaneAssigner
 from mrcore.streaming.operators.base import StatefulOperator
 from mrcore.streaming.state.sorted_runs import SpillPaths, spill_path
 from mrcore.streaming.state.window_state import WindowState
@@ -55,17 +55,17 @@ class WindowedRows(StatefulOperator):
         self._state = WindowState(grouping, windows, overlap, memory)
         self._numbers = None
         if aggregate.is_order_sensitive:
-            self._numbers = Numbers([column.type for column in columns])
+            self._numbers = RowNumberer([column.type for column in columns])
             columns = (*columns, Column(NUMBER, "int"))
         self._columns = columns  # the columns after event times are assigned
         self.key_columns = len(grouping.by) if layout_of(grouping).series else -1
         self._windows = RowPipeline(columns, (windows,), together=overlap != (0, 0))
         self._places = None if self._state.panes is None else _places_of(columns, windows)
         # The fast path: a kernel that fuses the event-time clock with grouping by pane.
-        self._near = None
+        self._fused_kernel = None
         clock_is_last_step = self._clock is not None and self._clock.seen is None and clock_index == len(steps) - 1
         if self._state.panes is not None and self._numbers is None and clock_is_last_step:
-            self._near = self._state.panes.near(self._timed.clock)
+            self._fused_kernel = self._state.panes.near(self._timed.clock)
 
     @property
     def clock(self) -> windows_kernel.Clock | None:
@@ -75,7 +75,7 @@ class WindowedRows(StatefulOperator):
         """Runs the steps on a batch and adds the rows to their windows."""
         try:
             for rows in (batch,) if self._before is None else self._before.run(batch):
-                leftovers = None if self._near is None else self._near.take(rows)
+                leftovers = None if self._fused_kernel is None else self._fused_kernel.take(rows)
                 if leftovers != ():  # with a numeric key, the fast path handles nearly all batches completely
                     self._take_rest(rows, leftovers, partition, first)
                 first += rows.rows
@@ -145,12 +145,12 @@ class NativeWindows(WindowedRows):
         self._state.restore_any(path, segment, watermark)
 
 
-def _places_of(columns: tuple[Column, ...], step: Windows) -> Places:
+def _places_of(columns: tuple[Column, ...], step: Windows) -> PaneAssigner:
     """Returns the kernel that splits a batch of rows by pane, given their event times."""
     names = [column.name for column in columns]
     data_columns = [index for index, name in enumerate(names) if name not in (*TIMES, *BOUNDS)]
     lattice = Lattice(step.size, step.every, step.offset)
-    return Places(
+    return PaneAssigner(
         [column.type for column in columns],
         [names.index(name) for name in TIMES],
         data_columns,

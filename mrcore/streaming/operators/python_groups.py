@@ -108,7 +108,7 @@ class PythonGroups(StatefulOperator):
                     self._fold([values for _, values in keyed_values])  # an aggregate may refuse a value
             except UserCodeError as error:
                 reason = bad_rows.reason_of(error, f"{self.source}, row ")
-                if not bad_rows.is_of_row(error):
+                if not bad_rows.is_row_error(error):
                     raise
                 if not bad.skip_failed(number - bad.first, error, reason):
                     return
@@ -139,27 +139,27 @@ class PythonGroups(StatefulOperator):
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
         functions = self._functions
         bad = bad_rows.current()
-        for _ in self._groups.update(read_groups(closed[0][0]), self._with):
+        for _ in self._groups.update(read_groups(closed[0][0]), self._merge_states):
             bad.results = bad.results + 1
             result = None
             try:
-                with UserErrors(_of_a_group):
+                with UserErrors(_group_location):
                     states = [state for partition in sorted(self._states) for state in self._states[partition]]
                     result = functions.aggregate.result(states)
                     lines = [functions.line(row) for row in functions.after(result)]
             except UserCodeError as error:
-                bad.skip_result(result, error, bad_rows.reason_of(error, _of_a_group()))
+                bad.skip_result(result, error, bad_rows.reason_of(error, _group_location()))
                 continue
             if lines:
                 yield len(lines), b"".join(lines)
 
-    def _with(self, key: bytes, stored: Any, updates: list[bytes]) -> bytes:
+    def _merge_states(self, key: bytes, stored: Any, updates: list[bytes]) -> bytes:
         """Merges new partial states into a group's stored states. Returns them pickled, and sets ``_states``."""
         states: dict[int, list[Any]] = {} if stored is None else loads(stored)
         for update in updates:
             for partition, later in loads(update).items():
                 states.setdefault(partition, []).extend(later)
-        with UserErrors(_of_a_group):
+        with UserErrors(_group_location):
             self._states = {
                 partition: self._functions.aggregate.merge(partials, []) for partition, partials in states.items()
             }
@@ -182,5 +182,5 @@ class PythonGroups(StatefulOperator):
         )
 
 
-def _of_a_group() -> str:
+def _group_location() -> str:
     return "the rows of a group"

@@ -58,7 +58,7 @@ class KnownIds:
         self._last = b"", b""  # the path and the contents of the last partial block written
         self._closed = TIME_MIN
 
-    def turn(self, partition: str) -> None:
+    def switch_partition(self, partition: str) -> None:
         """Selects the partition that is read next."""
         for ids in self._ids:
             ids.turn(partition.encode(errors="surrogateescape"))

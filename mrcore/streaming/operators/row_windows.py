@@ -64,7 +64,7 @@ class FixedWindows:
 
     def look(self) -> list[Due]:
         """Fires early: returns the open windows that have changed since they were last emitted."""
-        return self._due(self._panes.look())
+        return self._due(self._panes.fire_early())
 
     def advance(self, watermark: int, slowest: str = "") -> list[Due]:
         """Advances the combined watermark and returns the window results that are due.
@@ -108,7 +108,7 @@ class SessionWindows:
 
     def look(self) -> list[Due]:
         """Fires early: returns the open sessions that have changed since they were last emitted."""
-        return self._due(self._sessions.look())
+        return self._due(self._sessions.fire_early())
 
     def advance(self, watermark: int, slowest: str = "") -> list[Due]:
         """Applies the queued rows up to the new watermark and returns the sessions that are due."""

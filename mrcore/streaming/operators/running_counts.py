@@ -58,7 +58,7 @@ class RunningCounts(StatefulOperator):
             raise BudgetError(
                 f"a word of {error.size:,} bytes or more does not fit in memory: does the input have no white space?"
             ) from error
-        self._changes.fit()
+        self._changes.enforce_limits()
 
     def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
         self._combiner.finish()

@@ -13,7 +13,7 @@ from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import MrcoreError
 from mrcore.kernels.groupby.gather import GroupReader
 from mrcore.kernels.groupby.grouping import States
-from mrcore.kernels.streaming.windows import Numbers
+from mrcore.kernels.streaming.windows import RowNumberer
 from mrcore.streaming.operators.base import StatefulOperator
 from mrcore.streaming.state.changes import Changes
 from mrcore.streaming.state.running_totals import RunningTotals
@@ -56,7 +56,7 @@ class RunningGroups(StatefulOperator):
         layout = layout_of(grouping)
         assert not layout.series, "expected only aggregates with fixed-size states that can be merged"
         states = States(layout.states)
-        self._numbers = Numbers([column.type for column in columns]) if aggregate.is_order_sensitive else None
+        self._numbers = RowNumberer([column.type for column in columns]) if aggregate.is_order_sensitive else None
         self._grouper = Grouper(GroupScheme(grouping, 1, None, max(memory // 4, grouper_least(1))))
         self._changes = Changes(memory // 8, folder, states)
         self._grouper.begin(self._changes, 0)
@@ -77,7 +77,7 @@ class RunningGroups(StatefulOperator):
                 first += rows
         except OverflowError as error:
             raise MrcoreError(str(error)) from error
-        self._changes.fit()
+        self._changes.enforce_limits()
 
     def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
         self._grouper.finish()
@@ -90,7 +90,7 @@ class RunningGroups(StatefulOperator):
         """Yields the groups that have changed."""
         for block in changes:
             if not self._has_results:  # a group without aggregates never changes, so it is emitted only once
-                block = self._totals.leave_out_known(block)
+                block = self._totals.filter_new_keys(block)
             for _, totals in self._totals.add(block):
                 yield from self._reader.read(totals)
         yield from self._reader.finish()

@@ -30,7 +30,7 @@ from mrcore.kernels.python.groups import read_groups, read_stored
 from mrcore.kernels.python.key_types import KeyTypeError, common_kinds, show_kinds
 from mrcore.kernels.python.output import Output
 from mrcore.kernels.python.reduce import Reducer
-from mrcore.kernels.shuffle.merge import encode_bytes_record, put_before
+from mrcore.kernels.shuffle.merge import encode_bytes_record, prefix_keys
 from mrcore.streaming.operators.base import StatefulOperator
 from mrcore.streaming.operators.element_input import ElementInput, Reading
 from mrcore.streaming.state.changes import Changes
@@ -48,9 +48,9 @@ if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import StateRun
     from mrcore.streaming.state.running_values import Stored
 
-PLACE_BYTES = 4
+PARTITION_PREFIX_BYTES = 4
 """The size of a partition number. It prefixes the key in an epoch's changes, and each value in the stored state."""
-GROUPS_A_CALL = 1000
+GROUPS_PER_CALL = 1000
 
 
 class PairFunctions(NamedTuple):
@@ -95,8 +95,8 @@ class RunningPairs(StatefulOperator):
         self._folder = None if self._aggregate is None else folder_of(self._aggregate, self._values)
         # Sums do not depend on the order of values. Other aggregates may, so their partitions are kept apart.
         self._has_order = self._aggregate is None or self._aggregate.native not in ("sum", "mean")
-        self._place = b""
-        self._places: dict[bytes, None] = {}  # the partitions with pairs in this epoch
+        self._partition_prefix = b""
+        self._epoch_partitions: dict[bytes, None] = {}  # the partitions with pairs in this epoch
         self._begin("")
 
     def _begin(self, key_type: str) -> None:
@@ -112,10 +112,10 @@ class RunningPairs(StatefulOperator):
 
     def take(self, batch: Any, partition: int, first: int) -> None:
         """Runs the functions on a batch and collects their pairs, flushing first if the partition has changed."""
-        prefix = (partition if self._has_order else 0).to_bytes(PLACE_BYTES, "big")
-        if prefix != self._place:
+        prefix = (partition if self._has_order else 0).to_bytes(PARTITION_PREFIX_BYTES, "big")
+        if prefix != self._partition_prefix:
             self._collect()
-            self._place = prefix
+            self._partition_prefix = prefix
         self._input.take(batch, self.source, first)
 
     def _collect(self) -> None:
@@ -124,13 +124,13 @@ class RunningPairs(StatefulOperator):
 
     def segment(self, partition: int, blocks: Iterable[memoryview | bytes], count: Callable[[], int]) -> None:
         """Takes a sorted run of pairs; see :class:`mrcore.engine.text.combiner.Runs`."""
-        self._places[self._place] = None
-        self._changes.segment(partition, (put_before(block, self._place) for block in blocks), count)
+        self._epoch_partitions[self._partition_prefix] = None
+        self._changes.segment(partition, (prefix_keys(block, self._partition_prefix) for block in blocks), count)
 
     def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
         self._collect()
-        summary = _Summary(pickle.dumps((self._collector.keys.type, self._places)))
-        self._places = {}
+        summary = _Summary(pickle.dumps((self._collector.keys.type, self._epoch_partitions)))
+        self._epoch_partitions = {}
         return self._changes.take(), [summary]
 
     def divide(self, block: Buffer, parts: int, segment_partition: int | None = None) -> tuple[bytes, list[int]]:
@@ -198,7 +198,7 @@ class RunningPairs(StatefulOperator):
         before = reducer.records
         try:
             with UserCode(lambda: f"key {shown_value(reducer.key)}", self._memory):
-                has_more = reducer.run(GROUPS_A_CALL)
+                has_more = reducer.run(GROUPS_PER_CALL)
         except UserCodeError as error:
             reason = bad_rows.reason_of(error, f"key {shown_value(reducer.key)}")
             if reason == str(error):  # stored values could not be merged, which has ended the reducer's input
@@ -211,26 +211,29 @@ class RunningPairs(StatefulOperator):
 
     def _by_key(self, changes: Iterable[Buffer], partition_count: int) -> Iterator[tuple[bytes, list[bytes]]]:
         """Yields each changed key in order, with its new values per partition, prefixed by the partition number."""
-        entries = ((key[PLACE_BYTES:], [key[:PLACE_BYTES] + values]) for key, values in read_stored(changes))
+        entries = (
+            (key[PARTITION_PREFIX_BYTES:], [key[:PARTITION_PREFIX_BYTES] + values])
+            for key, values in read_stored(changes)
+        )
         if partition_count < 2:
             yield from entries
             return
         # The changes are sorted by partition first, so merge the partitions by key.
-        for _, partition_entries in itertools.groupby(entries, lambda entry: entry[1][0][:PLACE_BYTES]):
+        for _, partition_entries in itertools.groupby(entries, lambda entry: entry[1][0][:PARTITION_PREFIX_BYTES]):
             for block in blocks_of(record_of(key, parts[0]) for key, parts in partition_entries):
                 self._changes.add(block)
         yield from read_groups(self._changes.take())
 
-    def _with(self, key: bytes, stored: Stored | None, updates: list[bytes]) -> Stored | None:
+    def _merge_values(self, key: bytes, stored: Stored | None, updates: list[bytes]) -> Stored | None:
         """Merges a key's new values into its stored state. Returns the new state, or None to emit nothing."""
         if stored is None:
             return updates[0] if len(updates) == 1 else tuple(updates)
         if self._functions.is_once:
             return None
-        by_partition = {part[:PLACE_BYTES]: part[PLACE_BYTES:] for part in _parts_of(stored)}
+        by_partition = {part[:PARTITION_PREFIX_BYTES]: part[PARTITION_PREFIX_BYTES:] for part in _parts_of(stored)}
         for part in updates:
-            prefix = part[:PLACE_BYTES]
-            values = part[PLACE_BYTES:]
+            prefix = part[:PARTITION_PREFIX_BYTES]
+            values = part[PARTITION_PREFIX_BYTES:]
             by_partition[prefix] = (
                 self._merged(key, by_partition[prefix] + values) if prefix in by_partition else values
             )
@@ -250,9 +253,9 @@ class RunningPairs(StatefulOperator):
 
     def _records(self, changes: Iterable[Buffer], partition_count: int) -> Iterator[bytes]:
         """Merges the epoch's changes into the state, and yields the full state of each key to emit, as records."""
-        for key, state in self._stored.update(self._by_key(changes, partition_count), self._with):
+        for key, state in self._stored.update(self._by_key(changes, partition_count), self._merge_values):
             for part in _parts_of(state):
-                yield encode_bytes_record(key, part[PLACE_BYTES:])
+                yield encode_bytes_record(key, part[PARTITION_PREFIX_BYTES:])
 
     # ---- checkpoints
 

@@ -17,7 +17,7 @@ from mrcore.engine.operators.row_spec import Pieces, Select, columns_after, sele
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.formats.row_form import Column
 from mrcore.kernels.streaming.part_order import column_keys
-from mrcore.kernels.streaming.windows import Numbers
+from mrcore.kernels.streaming.windows import RowNumberer
 from mrcore.kernels.values.columns import BATCH
 from mrcore.streaming.operators.native_steps import NativeSteps
 
@@ -78,7 +78,7 @@ class TracedSteps(NativeSteps):
         super().__init__(numbered, traced, are_tried=False)
         results = columns_after(numbered, traced)
         self._keys = keys
-        self._numbers = Numbers([column.type for column in columns])
+        self._numbers = RowNumberer([column.type for column in columns])
         self._index_column = [column.name for column in results].index(BATCH_INDEX)
         self._without_index = RowPipeline(results, (selection_of(columns_after(columns, steps)),))
 

@@ -88,12 +88,12 @@ class SourceEntry:
         """The greatest event time seen, including rows that were too far ahead to advance the watermark."""
         return max([clock.latest for clock in self._clocks if isinstance(clock, Clock)], default=TIME_MIN)
 
-    def turn(self, partition: str) -> None:
+    def switch_partition(self, partition: str) -> None:
         """Selects the partition that is read next, by its name, which stays the same if it is rediscovered."""
         for reader in self._named:
             reader.source = partition
         if self._ids is not None:
-            self._ids.turn(partition)
+            self._ids.switch_partition(partition)
 
     def _take(self, batch: Any, partition: int, first: int) -> None:
         for take in self._readers:

@@ -70,7 +70,7 @@ class WindowChanges(WindowedRows):
     def due(self) -> int:
         """The lowest watermark at which a window closes or a late update is emitted."""
         due = self._state.next_due if self._has_early else self._state.due
-        return min(due, TIME_MAX if self._pace.rests else self._late.due)
+        return min(due, TIME_MAX if self._pace.is_paused else self._late.due)
 
     def _group_by_window(self, timed: Columns) -> None:
         super()._group_by_window(timed)
@@ -98,7 +98,7 @@ class WindowChanges(WindowedRows):
     def _open_records(self, is_early: bool) -> Iterator[Buffer]:
         """For an early firing, yields the records that open windows have received since the previous firing."""
         if is_early:
-            yield from self._state.empty()
+            yield from self._state.take_all()
 
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[Columns]:
         (on_time, late, early) = closed
@@ -106,7 +106,7 @@ class WindowChanges(WindowedRows):
         seen = self._seen
         with self._pace:
             if self._grace:
-                seen.add(self._one(on_time))
+                seen.add(self._as_single_run(on_time))
                 on_time = ()
             if first is not None:
                 yield from self._rows_of("on_time", self._merge([*seen.read(first, last), *on_time]))
@@ -122,7 +122,7 @@ class WindowChanges(WindowedRows):
             high: an upper bound on the keys in ``parts``, or None if they are unbounded.
         """
         updates = self._groups()
-        updates.add(self._one(parts))
+        updates.add(self._as_single_run(parts))
         if not updates.is_empty:
             runs = self._seen.read(updates.start, high)
             yield from self._rows_of(kind, self._merge([*runs, *updates.read(b"", None)], changed_from=len(runs)))
@@ -132,7 +132,7 @@ class WindowChanges(WindowedRows):
         for batch in self._state.rows([records]):
             yield from self._with_pane[kind].run(batch)
 
-    def _one(self, parts: Sequence[Iterable[Buffer]]) -> Iterable[Buffer]:
+    def _as_single_run(self, parts: Sequence[Iterable[Buffer]]) -> Iterable[Buffer]:
         return parts[0] if len(parts) == 1 else self._merge(parts)
 
     def _merge(self, runs: Sequence[Iterable[Buffer]], changed_from: int = 0) -> Merge:
@@ -146,7 +146,7 @@ class WindowChanges(WindowedRows):
             return ()
         with RunWriter(path, 3, kind="states", sync=False) as run:
             for partition, merge in (
-                (ON_TIME, self._state.empty()),
+                (ON_TIME, self._state.take_all()),
                 (LATE, self._merge(late.read(b"", None))),
                 (SEEN, self._merge(self._seen.read(b"", None))),
             ):

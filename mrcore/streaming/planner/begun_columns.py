@@ -45,7 +45,7 @@ def guessed_columns(end: End, original: Sequence[Column]) -> tuple[Column, ...]:
     )
 
 
-def with_begun_dialect(end: End, form: RowForm) -> End:
+def with_original_dialect(end: End, form: RowForm) -> End:
     """Returns the plan with its source set to the dialect that was detected at the stream's first start."""
 
     def change(node: Node) -> Node:
@@ -59,7 +59,7 @@ def _reading(column: Column) -> tuple[object, ...]:
     return column.type, column.numbers, column.separators, bool(column.numbers and column.markers), column.output_type
 
 
-def with_begun_columns(end: End, original: Sequence[Column], added: Collection[str], *, parses: bool) -> End:
+def with_original_columns(end: End, original: Sequence[Column], added: Collection[str], *, parses: bool) -> End:
     """Returns the plan with its source's columns replaced by the ``original`` ones, which may be a subset.
 
     Args:
@@ -100,7 +100,7 @@ def with_begun_columns(end: End, original: Sequence[Column], added: Collection[s
             # The windows must remain the last step.
             windows = node.input if isinstance(node.input, InWindows | InSessions) else None
             rows, aggregates = fit_aggregates(node.input if windows is None else windows.input, plain)
-            return replace(node, input=rows if windows is None else windows.reading((rows,)), aggregates=aggregates)
+            return replace(node, input=rows if windows is None else windows.with_inputs((rows,)), aggregates=aggregates)
         return node
 
     plan = replace(end, input=rebuild(end.input, change))

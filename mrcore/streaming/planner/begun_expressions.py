@@ -33,7 +33,7 @@ _ADDED = ("dt.days_as_seconds", "math.check_range", "math.in_range")
 _SECONDS_A_DAY = Lit(86_400.0)
 
 
-def with_begun_expressions(end: End, stored_steps: str | None) -> End:
+def with_legacy_expressions(end: End, stored_steps: str | None) -> End:
     """Returns the plan with its expressions as mrcore 0.10.0 or older planned them.
 
     Args:
@@ -47,7 +47,7 @@ def with_begun_expressions(end: End, stored_steps: str | None) -> End:
     def change(node: Node) -> Node:
         if isinstance(node, RowBatches):
             return _with_nested_text(node)
-        return node if stored_steps is None else _begun_step(node, stored_steps)
+        return node if stored_steps is None else _legacy_step(node, stored_steps)
 
     rows = rebuild(end.input, change)
     columns = columns_of(rows) or ()
@@ -56,7 +56,7 @@ def with_begun_expressions(end: End, stored_steps: str | None) -> End:
     return replace(end, input=rows)
 
 
-def with_begun_comparisons(end: End, stored_steps: str) -> End:
+def with_legacy_comparisons(end: End, stored_steps: str) -> End:
     """Returns a plan that compares times as text wherever the stored steps do, as mrcore did up to 0.11.0."""
     from mrcore.plan.text_times import as_compared_before
 
@@ -66,16 +66,16 @@ def with_begun_comparisons(end: End, stored_steps: str) -> End:
     return replace(end, input=rebuild(end.input, change))
 
 
-def with_begun_periods(rows: Node) -> Node:
+def with_legacy_periods(rows: Node) -> Node:
     """Returns a plan with the time arithmetic of mrcore 0.11.0: 24-hour days, and rounding in local wall-clock time."""
 
     def as_begun(expression: Expression, _: bool) -> Expression:
-        return compact(fold(expression, lambda leaf: leaf, _begun_move))
+        return compact(fold(expression, lambda leaf: leaf, _legacy_time_shift))
 
     return rebuild(rows, lambda node: _with_expressions(node, as_begun))
 
 
-def _begun_move(call: Call, arguments: list[Any]) -> Expression:
+def _legacy_time_shift(call: Call, arguments: list[Any]) -> Expression:
     """Rewrites one call that shifts or rounds times to the form that mrcore 0.11.0 used."""
     times, *options = arguments
     if call.operation == "dt.offset_by":
@@ -110,9 +110,9 @@ def with_unrounded_literals(end: End) -> End:
     return replace(end, input=rebuild(end.input, change))
 
 
-def _begun_step(node: Node, stored_steps: str) -> Node:
+def _legacy_step(node: Node, stored_steps: str) -> Node:
     def as_begun(expression: Expression, is_typed: bool) -> Expression:
-        return compact(fold(expression, lambda leaf: leaf, functools.partial(_begun_call, stored_steps, is_typed)))
+        return compact(fold(expression, lambda leaf: leaf, functools.partial(_legacy_call, stored_steps, is_typed)))
 
     return _with_expressions(node, as_begun)
 
@@ -128,7 +128,7 @@ def _with_expressions(node: Node, change: Callable[[Expression, bool], Expressio
     return replace(node, condition=change(node.condition, False)) if isinstance(node, Where) else node
 
 
-def _begun_call(stored_steps: str, is_typed: bool, call: Call, arguments: list[Expression]) -> Expression:
+def _legacy_call(stored_steps: str, is_typed: bool, call: Call, arguments: list[Expression]) -> Expression:
     """Rewrites one call to its form in mrcore 0.10.0, unless the stored steps contain its current form."""
 
     def is_known(candidate: Call) -> bool:

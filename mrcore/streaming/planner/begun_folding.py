@@ -21,7 +21,7 @@ NodeT = TypeVar("NodeT", bound=Node)
 _FOLDS_DOTTED_I_SINCE = 7  # the version of the state
 
 
-def with_begun_folding(plan: NodeT, identity: Identity) -> NodeT:
+def with_original_folding(plan: NodeT, identity: Identity) -> NodeT:
     """Returns the plan of a stream, or of its view's batch job, with the case folding of the stream's first start."""
     if (identity.began or identity.version) >= _FOLDS_DOTTED_I_SINCE:
         return plan

@@ -31,7 +31,7 @@ from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES, Column, Columnar
 from mrcore.plan import nodes
 from mrcore.plan.clocks import is_window
 from mrcore.plan.explain import show_node
-from mrcore.plan.joins import renamed
+from mrcore.plan.joins import right_output_names
 from mrcore.plan.physical.bucket_steps import with_buckets
 from mrcore.plan.properties import columns_of, fields_of
 from mrcore.streaming.operators.functions import ResultFunctions, SourceFunctions
@@ -153,14 +153,16 @@ class GraphBuilder:
         self._stored_program = stored
         self._has_fixed_types = has_fixed_types
         self._operators: dict[str, OperatorSpec] = {}
-        self._made: dict[object, list[Flow]] = {}  # the output flows of operators, shared by all their readers
+        self._shared_flows: dict[object, list[Flow]] = {}  # the output flows of operators, shared by all their readers
         self._joins: dict[object, tuple[int, TableCode]] = {}  # each join's number and unpruned table
-        self._taken: dict[int, dict[str, str]] = {}  # by join number: the table columns that any reader uses
-        self._fed: dict[str, dict[str, None]] = {}  # by name of a source's function operator: the output columns in use
+        # By join number: the table columns that any reader uses.
+        self._used_table_columns: dict[int, dict[str, str]] = {}
+        # By name of a source's function operator: the output columns in use.
+        self._used_function_columns: dict[str, dict[str, None]] = {}
 
     def operators(self) -> tuple[Any, ...]:
         """Returns all operators, with unused columns pruned. Call this after adding the sinks."""
-        for name, needed in self._fed.items():
+        for name, needed in self._used_function_columns.items():
             operator = self._operators[name]
             assert isinstance(operator, Functions) and operator.columns is not None
             columns = tuple([column for column in operator.columns if column.name in needed])
@@ -205,30 +207,38 @@ class GraphBuilder:
             UsageError: a step is not supported in streams.
         """
         if len(branches := branches_of(node)) > 1:
-            return [flow for branch in branches for flow in _final(self.flows(branch, reader, clocked), "union()")]
+            return [
+                flow
+                for branch in branches
+                for flow in _require_final_rows(self.flows(branch, reader, clocked), "union()")
+            ]
         steps, base = steps_above(node)
         if not base.inputs and (isinstance(base, nodes.Scan) or not all(map(native_step, steps))):
             last_python = last_python_step(node)
-            return [with_steps(self._fed_flow(last_python, reader, clocked), steps[len(steps_above(last_python)[0]) :])]
-        return [self._behind(flow, node, reader) for flow in self.base_flows(base, reader, clocked)]
+            return [
+                with_steps(
+                    self._source_function_flow(last_python, reader, clocked), steps[len(steps_above(last_python)[0]) :]
+                )
+            ]
+        return [self._append_steps(flow, node, reader) for flow in self.base_flows(base, reader, clocked)]
 
-    def _behind(self, flow: Flow, node: Node, reader: str) -> Flow:
+    def _append_steps(self, flow: Flow, node: Node, reader: str) -> Flow:
         """Extends a flow with the per-row steps up to ``node``, adding a function operator if any needs Python."""
         steps = steps_above(node)[0]
         if flow.pickled:
-            return self._behind_pickles(flow, steps, reader) if steps else flow
+            return self._append_steps_on_pickles(flow, steps, reader) if steps else flow
         python_indexes = [index for index, step in enumerate(steps) if native_step(step) is None]
         if not python_indexes and flow.decode is None:
             return with_steps(flow, steps)
         start = 0 if flow.decode is not None else python_indexes[0]
         stop = python_indexes[-1] + 1 if python_indexes else 0
-        upstream = with_steps(_final([flow], "a function before a join")[0], steps[:start])
+        upstream = with_steps(_require_final_rows([flow], "a function before a join")[0], steps[:start])
         columns = _known_columns(steps[stop - 1] if stop else steps_above(node)[1])
         functions = ResultFunctions(run_of(steps[start:stop], flow.decode))
         name = self.add_functions(reader, self.input_of(upstream, upstream.names, is_exact=True), functions, columns)
         return with_steps(Flow(name, columns), steps[stop:])
 
-    def _behind_pickles(self, flow: Flow, steps: list[Node], reader: str) -> Flow:
+    def _append_steps_on_pickles(self, flow: Flow, steps: list[Node], reader: str) -> Flow:
         """Extends a flow that has pickled columns with some steps, all of which run in Python."""
         columns = _known_columns(steps[-1])
         names = tuple([column.name for column in columns if column.type not in PLAIN_TYPES])
@@ -248,21 +258,21 @@ class GraphBuilder:
 
     def _mapped(self, flow: Flow, run: Run, columns: tuple[Column, ...], reader: str) -> Flow:
         """Adds a function operator that applies ``run`` to a flow, and returns its output flow."""
-        edge = self.input_of(_final([flow], "a function before a join")[0], flow.names, is_exact=True)
+        edge = self.input_of(_require_final_rows([flow], "a function before a join")[0], flow.names, is_exact=True)
         return Flow(self.add_functions(reader, edge, ResultFunctions(run), columns), columns)
 
-    def _fed_flow(self, last_python: Node, reader: str, clocked: nodes.Clocked | None) -> Flow:
+    def _source_function_flow(self, last_python: Node, reader: str, clocked: nodes.Clocked | None) -> Flow:
         """Returns the flow of the operator that runs a source's steps up to ``last_python``, creating it once."""
         key = last_python.digest, clocked and clocked.digest
-        if key not in self._made:
+        if key not in self._shared_flows:
             columns = _known_columns(last_python)
             reading = reading_of(last_python, reads_fields=self.reads_fields)
             name = self.add_functions(
                 reader, self.read(last_python, reading, clocked), SourceFunctions(reading), columns
             )
-            self._fed[name] = {}
-            self._made[key] = [Flow(name, columns)]
-        return self._made[key][0]
+            self._used_function_columns[name] = {}
+            self._shared_flows[key] = [Flow(name, columns)]
+        return self._shared_flows[key][0]
 
     def base_flows(self, node: Node, reader: str, clocked: nodes.Clocked | None = None) -> list[Flow]:
         """Returns the flows of a node that is not a per-row step: a source, a clock, a join or a stateful operator."""
@@ -275,9 +285,9 @@ class GraphBuilder:
             return [flow.then(node.step) for flow in self.flows(node.input, reader, clocked)]
         if isinstance(node, nodes.Join):
             return [self._joined(flow, node) for flow in self.flows(node.left, reader, clocked)]
-        if node.digest not in self._made:
-            self._made[node.digest] = [self._operator_flow(node)]
-        return self._made[node.digest]
+        if node.digest not in self._shared_flows:
+            self._shared_flows[node.digest] = [self._operator_flow(node)]
+        return self._shared_flows[node.digest]
 
     def _operator_flow(self, node: Node) -> Flow:
         """Adds the stateful operator for a node, and returns its output flow."""
@@ -297,12 +307,17 @@ class GraphBuilder:
         """
         names = list(required)
         steps = flow.steps
-        if is_exact and (steps or names != flow.names or not isinstance(flow.origin, str) or flow.origin in self._fed):
+        if is_exact and (
+            steps
+            or names != flow.names
+            or not isinstance(flow.origin, str)
+            or flow.origin in self._used_function_columns
+        ):
             steps = (*steps, row_spec.Select(tuple([(name, Col(name)) for name in names])))
         steps, needed = prune(with_last_named(flow.columns, steps), names)
         for step in steps:
             if isinstance(step, Lookup):
-                self._taken.setdefault(step.side, {}).update(step.taken)
+                self._used_table_columns.setdefault(step.side, {}).update(step.taken)
         columns = [column for column in flow.columns if column.name in needed]
         if missing := [name for name in needed if name not in {column.name for column in columns}]:
             raise UsageError(
@@ -314,8 +329,8 @@ class GraphBuilder:
                 _check_plain([column for column in columns if column.type in WIDE_TYPES], "with_time() or join()", ())
             name = self.sources.attach(flow.origin, columns or flow.columns[:1], flow.clocked, is_whole=False)
             return Input(name, steps, flow.delay)
-        if flow.origin in self._fed:
-            self._fed[flow.origin] |= needed
+        if flow.origin in self._used_function_columns:
+            self._used_function_columns[flow.origin] |= needed
             functions = self.functions[flow.origin]
             program = functions.reading.program
             program = program._replace(steps=(*program.steps, *(() if functions.encoder else trial_of(steps))))
@@ -337,7 +352,7 @@ class GraphBuilder:
         table = nodes.Select(join.right, tuple(float_casts[1]), keeps=True) if float_casts[1] else join.right
         flow = flow.then(row_spec.Select(tuple(float_casts[0]), keeps=True)) if float_casts[0] else flow
         left, right = [[column.name for column in columns] for columns in join.columns]
-        table_columns = () if join.how in ("semi", "anti") else renamed(join, left, right)
+        table_columns = () if join.how in ("semi", "anti") else right_output_names(join, left, right)
         types = {column.name: column.type for column in join.columns[1]}
         nested = {new: old for new, old in table_columns if types[old] not in PLAIN_TYPES}
         self.has_nested_tables |= bool(nested)
@@ -367,12 +382,12 @@ class GraphBuilder:
 
     def _with_table(self, step: Lookup) -> Lookup:
         """Returns a join step whose table is pruned to the columns in use. All readers share the table's refreshes."""
-        used_columns = tuple(self._taken[step.side].items())
+        used_columns = tuple(self._used_table_columns[step.side].items())
         names = dict.fromkeys([name for _, name in (*step.on, *used_columns)])
         columns = tuple([Column(column.name, column.type) for column in step.columns if column.name in names])
         _check_plain(columns, "the key of a join", PLAIN_TYPES)
         full_table = dict(self._joins.values())[step.side]
-        number = list(self._taken).index(step.side)
+        number = list(self._used_table_columns).index(step.side)
         self.tables[number] = full_table._replace(
             rows=nodes.Select(full_table.rows, row_spec.selection_of(columns).columns)
         )
@@ -383,7 +398,7 @@ class GraphBuilder:
         name = self.names.of(node)
         inputs = []
         for branch in node.branches:
-            (flow,) = _final(self.flows(branch, name), f"{node.step.method}()")
+            (flow,) = _require_final_rows(self.flows(branch, name), f"{node.step.method}()")
             has_text = isinstance(flow.origin, nodes.Table) and isinstance(flow.origin.form, Columnar)
             columns = _known_columns(branch)
             unpickled_columns = [column for column in columns if column.name not in flow.pickled]
@@ -442,7 +457,7 @@ class GraphBuilder:
         if isinstance(feeder, Functions) and (self.keeps_program or aggregate.is_order_sensitive):
             last_python = last_python_step(clocked.input)
             native_steps = steps_above(clocked.input)[0][len(steps_above(last_python)[0]) :]
-            flow = with_steps(self._fed_flow(last_python, name, clocked), native_steps).then(clocked.step)
+            flow = with_steps(self._source_function_flow(last_python, name, clocked), native_steps).then(clocked.step)
             return self._aggregated(aggregate, [with_steps(flow, between)], groups)
         return self._aggregated(aggregate, self.flows(windows.input, name), groups)
 
@@ -489,7 +504,7 @@ class GraphBuilder:
         reading = reading_of(clocked.input, reads_fields=self.reads_fields)
         edge = self.read(clocked.input, reading, clocked)
         name = self.add_functions(aggregate.name, edge, SourceFunctions(reading, encoder), encoder.columns)
-        self._fed[name] = {}
+        self._used_function_columns[name] = {}
         aggregate = replace(aggregate, by=encoder.by, aggregates=encoder.aggregates, shown=encoder.shown)
         groups = replace(groups, by=encoder.by, aggregates=encoder.aggregates)
         return self._aggregated(aggregate, [Flow(name, encoder.columns, encoder.steps)], groups)._replace(
@@ -505,7 +520,7 @@ class GraphBuilder:
         flows = [self._without_pickles(flow, groups.input, input_names, aggregate.name) for flow in flows]
         if len(flows) > 1:
             _check_alike(flows, [name for name in columns_used(groups.by, groups.aggregates) if name not in BOUNDS])
-        for flow in _final(flows, "an aggregate"):
+        for flow in _require_final_rows(flows, "an aggregate"):
             steps, used = with_buckets(flow.columns, flow.steps, groups)
             names = [*used] if aggregate.windows is None else [*[name for name in used if name not in BOUNDS], *TIMES]
             inputs.append(self.input_of(flow._replace(steps=steps), names, is_exact=len(flows) > 1))
@@ -539,7 +554,7 @@ def with_steps(flow: Flow, steps: Sequence[Node]) -> Flow:
     return flow
 
 
-def _final(flows: list[Flow], reader: str) -> list[Flow]:
+def _require_final_rows(flows: list[Flow], reader: str) -> list[Flow]:
     """Returns the flows, or raises ``UsageError`` if their rows may be updated later."""
     if any(flow.panes is not None for flow in flows):
         raise UsageError(_UPDATING.format(reader))

@@ -13,7 +13,7 @@ from mrcore.errors import UsageError
 from mrcore.plan import nodes
 from mrcore.plan.explain import show_node
 from mrcore.plan.physical.operator_choice import operator_of
-from mrcore.plan.properties import before_steps
+from mrcore.plan.properties import below_native_steps
 from mrcore.streaming.planner.row_writes import may_write
 from mrcore.streaming.worker import bad_rows
 
@@ -46,7 +46,7 @@ def native_step(node: Node) -> RowStep | None:
 
 def last_python_step(plan: Node) -> Node:
     """Returns the last node that must run in Python, in a plan with functions. Later steps can run natively."""
-    last = before_steps(plan) or plan
+    last = below_native_steps(plan) or plan
     # Exploded rows need the function operator's row numbers.
     while plan is not last and not isinstance(plan, nodes.Explode):
         plan = plan.inputs[0]

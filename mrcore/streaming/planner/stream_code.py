@@ -13,7 +13,7 @@ from mrcore.formats.discovery.paths import messages_of
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import Csv, JsonLines
 from mrcore.plan import nodes
-from mrcore.plan.clocks import leave_out_repeats
+from mrcore.plan.clocks import apply_event_deduplication
 from mrcore.plan.nodes import Node, Write, rebuild, walk
 from mrcore.plan.properties import can_materialize, columns_of, has_all_columns
 from mrcore.plan.rewrite.json_columns import key_json_values
@@ -198,7 +198,9 @@ def _prepared(end: Node) -> Write:
         from mrcore.plan.lists import read_fields
 
         end = read_fields(end)
-    end = rebuild(leave_out_repeats(end), lambda node: node.input if isinstance(node, nodes.EventTime) else node)
+    end = rebuild(
+        apply_event_deduplication(end), lambda node: node.input if isinstance(node, nodes.EventTime) else node
+    )
     return check_end(state_columns(key_json_values(end)), needs_rows=False)
 
 

@@ -183,7 +183,7 @@ def as_flags(text: str) -> str:
 
 
 @contextlib.contextmanager
-def spelled(*, is_command: bool) -> Iterator[None]:
+def option_names_in_errors(*, is_command: bool) -> Iterator[None]:
     """Rewrites errors raised in the block to name options as the user types them: as flags or as arguments."""
     from mrcore.plan.reader_flags import naming_arguments
 

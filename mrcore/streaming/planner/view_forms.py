@@ -36,7 +36,7 @@ from mrcore.plan.nodes import (
 from mrcore.plan.physical.lower import aggregation_of, job_graph
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.properties import columns_of, is_native
-from mrcore.streaming.planner.begun_expressions import with_begun_periods
+from mrcore.streaming.planner.begun_expressions import with_legacy_periods
 from mrcore.streaming.program import Aggregate, Count
 from mrcore.views.form import Form
 from mrcore.windowing.times import TIME_MAX
@@ -99,7 +99,7 @@ def added_form(program: Program, end: int, key: tuple[str, ...]) -> Form | None:
     return None
 
 
-def refusal_of(plan: Node, key: tuple[str, ...]) -> str:
+def inexact_view_reason(plan: Node, key: tuple[str, ...]) -> str:
     """Returns why overriding a batch part with the stream's newest values would be inexact, with the remedy.
 
     Returns an empty string if the result is exact.
@@ -125,7 +125,7 @@ def refusal_of(plan: Node, key: tuple[str, ...]) -> str:
     return ""
 
 
-def steps_of(plan: Node) -> str:
+def steps_digest(plan: Node) -> str:
     """Returns a digest that is the same for a stream and for the same program up to a cut, in any process."""
 
     def unnamed(node: Node) -> Node:
@@ -134,7 +134,7 @@ def steps_of(plan: Node) -> str:
         return node
 
     # Normalize, because an old stream may use the legacy time arithmetic.
-    plan = with_begun_periods(without_changes(plan))
+    plan = with_legacy_periods(without_changes(plan))
     nodes = walk(plan)
     functions = [getattr(node, name, None) for node in nodes for name in ("code", "aggregate", "combine", "reduce")]
     return fingerprint_of((show_chain(rebuild(plan, unnamed), is_whole=True), *filter(None, functions)))

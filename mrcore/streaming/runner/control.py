@@ -52,13 +52,13 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 REQUEST_BYTES_MAX = 4096
 ANSWER_BYTES_MAX = 4 << 20
-PATIENCE_S = 1.0
+CLIENT_TIMEOUT_S = 1.0
 """How long a client may take to send its request, and to read the answer."""
 WAITING_MAX = 100
 """The maximum number of clients waiting for the stream to end. Above it, the oldest is disconnected."""
-ANSWER_S = 10.0
+RESPONSE_TIMEOUT_S = 10.0
 """How long a client waits for a status, and for a newly started stream to begin listening."""
-_AGAIN_S = 0.05
+_RETRY_INTERVAL_S = 0.05
 
 
 class Request(msgspec.Struct, frozen=True):
@@ -124,7 +124,7 @@ class StreamControl:
             peer.close()
 
     @contextlib.contextmanager
-    def attend(self, loop: StreamLoop, views: Mapping[str, ServedSink]) -> Iterator[None]:
+    def serving(self, loop: StreamLoop, views: Mapping[str, ServedSink]) -> Iterator[None]:
         """Serves requests while the block runs the stream, and records its start and outcome in the job history."""
         self._views = views
         record = begin_record(self._state, self._output)
@@ -167,18 +167,18 @@ class StreamControl:
             except OSError as error:
                 if error.errno == errno.EINVAL:  # it was shut down
                     return
-                time.sleep(_AGAIN_S)  # temporarily out of file descriptors
+                time.sleep(_RETRY_INTERVAL_S)  # temporarily out of file descriptors
                 continue
             awaits_end = False
             with contextlib.suppress(OSError):  # the client disconnected or timed out
-                peer.settimeout(PATIENCE_S)
-                awaits_end = is_ours(peer) and self._is_to_wait(peer, loop)
+                peer.settimeout(CLIENT_TIMEOUT_S)
+                awaits_end = is_ours(peer) and self._handle_request(peer, loop)
             if awaits_end:
                 self._waiting.append(peer)
             if not awaits_end or len(self._waiting) > WAITING_MAX:
                 (self._waiting.pop(0) if awaits_end else peer).close()
 
-    def _is_to_wait(self, peer: socket.socket, loop: StreamLoop) -> bool:
+    def _handle_request(self, peer: socket.socket, loop: StreamLoop) -> bool:
         """Handles one request. Returns True if the response is deferred until the stream ends."""
         line = peer.recv(REQUEST_BYTES_MAX)  # a message this small arrives in one piece
         try:
@@ -187,28 +187,28 @@ class StreamControl:
             _send(peer, {"error": f"invalid request: {error}"})
             return False
         if request.ask in ("status", "view"):
-            _send(peer, status_of_loop(loop) if request.ask == "status" else self._answer(request))
+            _send(peer, status_of_loop(loop) if request.ask == "status" else self._query_view(request))
             return False
         if request.ask in ("cut", "plan"):
-            _send(peer, self._give(request, loop))
+            _send(peer, self._fetch_cut_or_plan(request, loop))
             return False
         loop.stop(drains=request.ask == "drain")
         return True
 
-    def _give(self, request: Request, loop: StreamLoop) -> Given:
+    def _fetch_cut_or_plan(self, request: Request, loop: StreamLoop) -> Given:
         """Returns the response to a request for the source offsets or for a view's pickled plan."""
         from mrcore.engine.udf.pickling import dump_program
 
         try:
             if request.ask == "plan":
                 return Given(dump_program(view_of(self._views, request.view).end.plan))
-            return Given(loop.cut().result(ANSWER_S / 2).encode())
+            return Given(loop.cut().result(RESPONSE_TIMEOUT_S / 2).encode())
         except TimeoutError:  # do not block other clients any longer
             return Given(error=f"the stream is too busy to end an epoch: {shown(self._state)}: try again later")
         except MrcoreError as error:
             return Given(error=plain_text(str(error)))
 
-    def _answer(self, request: Request) -> ViewAnswered:
+    def _query_view(self, request: Request) -> ViewAnswered:
         """Returns the response to a query of an in-memory view."""
         try:
             sink = view_of(self._views, request.view)
@@ -216,7 +216,7 @@ class StreamControl:
             return ViewAnswered(error=str(error))
         if (view := sink.memory) is None:
             return ViewAnswered(error=f"the view is in a directory: {shown(sink.end.at)}: read it with mr.serve()")
-        if not view.is_whole:
+        if not view.is_restored:
             return ViewAnswered()
         answer = view.ask(request.request)
         size = sum([len(key) + len(row) for key, row in answer.rows])
@@ -234,7 +234,7 @@ def ask_status(state: bytes) -> StreamStatus | None:
     Raises:
         MrcoreError: the stream does not respond.
     """
-    answer = _ask(state, Request("status"), ANSWER_S)
+    answer = _ask(state, Request("status"), RESPONSE_TIMEOUT_S)
     return _decode(answer, StreamStatus) if answer else None
 
 
@@ -254,7 +254,7 @@ def ask_for(state: bytes, kind: Literal["cut", "plan"], view: str = "") -> bytes
     Raises:
         MrcoreError: the stream is not running, does not respond, or reports an error.
     """
-    answer = _ask(state, Request(kind, view), 6 * ANSWER_S)
+    answer = _ask(state, Request(kind, view), 6 * RESPONSE_TIMEOUT_S)
     response = _decode(answer, Given) if answer else Given(error=f"stream not running: {shown(state)}: start it again")
     if response.error:
         raise MrcoreError(response.error)
@@ -273,9 +273,9 @@ def ask_view(state: bytes, view: str, request: ViewRequest) -> ViewAnswer:
     """
     if len(request.key or b"") + len(request.start or b"") + len(request.stop or b"") > REQUEST_BYTES_MAX // 2:
         raise UsageError(f"key longer than {REQUEST_BYTES_MAX // 4:,} bytes: look it up in the stream's own process")
-    deadline_s = time.monotonic() + ANSWER_S
+    deadline_s = time.monotonic() + RESPONSE_TIMEOUT_S
     while is_stream_running(state):
-        raw_response = _exchange(state, Request("view", view, request), ANSWER_S)
+        raw_response = _exchange(state, Request("view", view, request), RESPONSE_TIMEOUT_S)
         # Empty if the stream was killed; retry in case it restarts.
         response = _decode(raw_response, ViewAnswered) if raw_response else ViewAnswered()
         if response.error:
@@ -284,7 +284,7 @@ def ask_view(state: bytes, view: str, request: ViewRequest) -> ViewAnswer:
             return response.answer
         if time.monotonic() > deadline_s:
             raise MrcoreError(f"the stream is still replaying its input: {shown(state)}: try again later")
-        time.sleep(_AGAIN_S)
+        time.sleep(_RETRY_INTERVAL_S)
     raise UsageError(f"the stream of this view is not running: {shown(state)}: start it again to resume")
 
 
@@ -293,10 +293,10 @@ def _ask(state: bytes, request: Request, timeout_s: float | None) -> bytes:
     deadline_s = None
     while not (answer := _exchange(state, request, timeout_s)) and is_stream_running(state):
         if deadline_s is None:  # the stream is about to end, or timed out waiting for the request
-            deadline_s = time.monotonic() + ANSWER_S
+            deadline_s = time.monotonic() + RESPONSE_TIMEOUT_S
         elif time.monotonic() > deadline_s:
-            raise _silent(state)
-        time.sleep(_AGAIN_S)
+            raise _not_responding_error(state)
+        time.sleep(_RETRY_INTERVAL_S)
     return answer
 
 
@@ -313,20 +313,20 @@ def _exchange(state: bytes, request: Request, timeout_s: float | None) -> bytes:
             while len(answer) < ANSWER_BYTES_MAX and (piece := peer.recv(ANSWER_BYTES_MAX)):
                 answer += piece
         except TimeoutError as error:
-            raise _silent(state) from error
+            raise _not_responding_error(state) from error
     return answer
 
 
 def _connect(state: bytes) -> socket.socket | None:
     """Connects to a stream's control socket, waiting for it to open. Returns None if the stream is not running."""
-    deadline_s = time.monotonic() + ANSWER_S
+    deadline_s = time.monotonic() + RESPONSE_TIMEOUT_S
     while is_stream_running(state):
         try:
             return connect(state)
         except OSError as error:  # the stream is not listening yet
             if time.monotonic() > deadline_s:
-                raise _silent(state) from error
-            time.sleep(_AGAIN_S)
+                raise _not_responding_error(state) from error
+            time.sleep(_RETRY_INTERVAL_S)
     return None
 
 
@@ -338,7 +338,7 @@ def _decode(answer: bytes, kind: type[T]) -> T:
         raise ProtocolError(f"invalid response: {shown(text)}: is the stream run by another mrcore release?") from error
 
 
-def _silent(state: bytes) -> MrcoreError:
+def _not_responding_error(state: bytes) -> MrcoreError:
     return MrcoreError(
         f"the stream is running but not responding: {shown(state)}: kill its process, which 'mrcore stream list' shows"
     )

@@ -44,20 +44,20 @@ class StreamHandle(JobHandle[StreamResult]):
     """
 
     def __init__(self, plan: StreamPlan) -> None:
-        super().__init__(self._work_on)
+        super().__init__(self._run_stream)
         self._plan = plan
         self._loop: StreamLoop | None = None
-        self._wanted: bool | None = None  # a request that may precede the start: True to drain, False to stop
+        self._requested_drain: bool | None = None  # a request that may precede the start: True to drain, False to stop
         self._starting = threading.Lock()
         self._stopped = threading.Event()  # ends the wait for the state
         self._views: Mapping[str, ServedSink] = {}
         self._served: dict[bytes, ServedView] = {}  # by directory
         self._is_open = threading.Event()  # set once the stream has started or can no longer start
 
-    def _work_on(self, control: JobControl) -> StreamResult:
+    def _run_stream(self, control: JobControl) -> StreamResult:
         try:
             with Watchdog(self._plan.outages, lambda: self._loop, self._stop_if_interrupted):
-                return run_in_turn(self._plan, self._began, self._waits, self._stopped)
+                return run_in_turn(self._plan, self._on_started, self._on_standby, self._stopped)
         finally:
             self._is_open.set()
             if self._plan.supply is not None:
@@ -68,16 +68,16 @@ class StreamHandle(JobHandle[StreamResult]):
         if has_interrupt_ended_program() and not self._stopped.is_set():
             self.cancel()
 
-    def _began(self, loop: StreamLoop, views: Mapping[str, ServedSink]) -> None:
+    def _on_started(self, loop: StreamLoop, views: Mapping[str, ServedSink]) -> None:
         """Records the running loop and its views, and applies any stop or drain that was requested earlier."""
         with self._starting:
             self._loop = loop
             self._views = views
-            if self._wanted is not None:
-                loop.stop(drains=self._wanted)
+            if self._requested_drain is not None:
+                loop.stop(drains=self._requested_drain)
         self._is_open.set()
 
-    def _waits(self) -> None:
+    def _on_standby(self) -> None:
         """Clears the loop and its views when the stream goes back to waiting for its state."""
         self._is_open.clear()
         with self._starting:
@@ -111,7 +111,7 @@ class StreamHandle(JobHandle[StreamResult]):
             >>> result = stream.stop()
         """
         self._check_outside("cut", "call it from another thread")
-        return self._begun_loop().cut().result()
+        return self._wait_for_loop().cut().result()
 
     def begun_state(self) -> bytes:
         """Waits until the stream has started, and returns its state directory, or the cache of a state in a store.
@@ -119,9 +119,9 @@ class StreamHandle(JobHandle[StreamResult]):
         Raises:
             MrcoreError: it failed to start.
         """
-        return self._begun_loop().state.path
+        return self._wait_for_loop().state.path
 
-    def _begun_loop(self) -> StreamLoop:
+    def _wait_for_loop(self) -> StreamLoop:
         """Waits until the stream has started and returns its loop, or raises if it ends without starting."""
         while (loop := self._loop) is None:
             if self._is_open.wait() and self._loop is None and self._is_open.is_set():
@@ -236,7 +236,7 @@ class StreamHandle(JobHandle[StreamResult]):
             self._plan.outages.give_up_soon()
             self._stopped.set()
         with self._starting:
-            self._wanted = drains
+            self._requested_drain = drains
             if self._loop is not None:
                 self._loop.stop(drains=drains)
 

@@ -13,7 +13,7 @@ from types import FunctionType, ModuleType
 
 from mrcore.engine.python.fingerprint import fingerprint_of
 from mrcore.engine.udf.job_file import job_modules
-from mrcore.engine.udf.module_files import find_modules, places_of_modules
+from mrcore.engine.udf.module_files import set_module_path, places_of_modules
 from mrcore.engine.udf.pickling import dump_program, load_program
 from mrcore.errors import SerializationError
 from mrcore.executors.local.dedicated_workers import DedicatedWorkers
@@ -105,7 +105,7 @@ def serve(control: socket.socket) -> None:
     """Runs in the trial worker of :func:`_try_in_worker`, and sends back fingerprints of globals or an error."""
     with control.makefile("rb") as questions:
         places, dumped, module_globals = pickle.load(questions)
-    find_modules(places)
+    set_module_path(places)
     try:
         load_program(dumped)
         answer: str | list[str] = [_fingerprint(module, name) for module, name in module_globals]

@@ -11,7 +11,7 @@ from mrcore.connectors.kafka.source import KafkaSource
 from mrcore.connectors.outages import FIRST_CONTACT_S, Outages
 from mrcore.errors import Unavailable, UsageError
 from mrcore.formats.message_rules import HEADER, MessageRules
-from mrcore.streaming.runner.state_folder import read_begun
+from mrcore.streaming.runner.state_folder import read_stored_identity
 from mrcore.streaming.worker.worker_sources import ReadSource
 
 TYPE_CHECKING = False
@@ -28,7 +28,7 @@ def with_rules(plan: StreamPlan, wanted: Identity) -> Identity:
 
     This applies to a first start or an upgrade. On a plain restart, ``wanted`` is returned unchanged.
     """
-    stored_identity = read_begun(plan.state)
+    stored_identity = read_stored_identity(plan.state)
     if stored_identity is not None and not plan.settings.upgrade:
         return wanted
     sources = list(wanted.sources)
@@ -44,7 +44,7 @@ def with_rules(plan: StreamPlan, wanted: Identity) -> Identity:
                 f"{error}"
             )
             rules = messages.format.rules
-        stored_rules = None if stored_identity is None else _kept_rules(stored_identity, source.number)
+        stored_rules = None if stored_identity is None else _stored_rules(stored_identity, source.number)
         # Old columns keep their defaults.
         if stored_rules is not None and stored_rules.resolution == rules.resolution == "inferred":
             rules = replace(rules, schemas=tuple(dict.fromkeys([*rules.schemas, *stored_rules.schemas]))[:SCHEMAS_MAX])
@@ -52,11 +52,11 @@ def with_rules(plan: StreamPlan, wanted: Identity) -> Identity:
     return replace(wanted, sources=tuple(sources))
 
 
-def source_by_kept_rules(messages: MessageInput, state: StateFolder, number: int) -> ReadSource:
+def source_with_stored_rules(messages: MessageInput, state: StateFolder, number: int) -> ReadSource:
     """Returns a message source that decodes by the stored rules, ignoring the reader's current arguments."""
     current_rules = messages.format.rules
     metadata = tuple([(name, field) for name, field in current_rules.metadata if not field.startswith(HEADER)])
-    rules = _kept_rules(state.identity, number) or MessageRules(metadata)
+    rules = _stored_rules(state.identity, number) or MessageRules(metadata)
     if state.program.sources != state.identity.program.sources:  # a new program rebuilds the state, with its columns
         rules = replace(current_rules, resolution=rules.resolution, schemas=rules.schemas, revision=rules.revision)
     if rules.key_format == "avro" and messages.format.decode_key is None:
@@ -73,6 +73,6 @@ def source_by_kept_rules(messages: MessageInput, state: StateFolder, number: int
     return ReadSource(source, messages.format._replace(rules=rules))
 
 
-def _kept_rules(identity: Identity, number: int) -> MessageRules | None:
+def _stored_rules(identity: Identity, number: int) -> MessageRules | None:
     """Returns the decoding rules stored for source ``number``, or None if there are none."""
     return next((source.schema.rules for source in identity.sources if source.number == number and source.schema), None)

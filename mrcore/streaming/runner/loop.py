@@ -73,7 +73,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.sinks.epoch_sinks import EpochSinks
     from mrcore.streaming.worker.worker import Action as WorkerAction
 
-LOOK_S = 1.0
+DISCOVERY_INTERVAL_S = 1.0
 """The interval between scans for new files."""
 REPORT_S = 0.25
 """The interval between checks for counters that have grown and should be reported."""
@@ -112,10 +112,10 @@ class Workers(Protocol):
     def perform(self, action: WorkerAction) -> Event | None:
         """Passes an action to a worker, and returns the reply if it is immediate.
 
-        A later reply is returned by :meth:`hear`.
+        A later reply is returned by :meth:`poll_events`.
         """
 
-    def hear(self) -> list[Event]:
+    def poll_events(self) -> list[Event]:
         """Returns the workers' pending events. An in-process worker reads its input during this call."""
 
     def wait(self, watched: Sequence[int], patience_s: float) -> None:
@@ -165,7 +165,7 @@ class StreamLoop:
         self.outages = outages
         self._reconciler = reconciler
         self.meter = meter
-        self._turn = meter.watch.turn
+        self._turn = meter.watch.switch_to
         self._open_source = open_source
         self._start_workers = start_workers
         self.state = state
@@ -176,26 +176,26 @@ class StreamLoop:
         self._retry: Retry | None = None
         self._tables = tables
         # Whether an empty partition holds back the watermark
-        self._may_hold = options.idle_us is None and options.exclude_idle_us is None
+        self._empty_holds_watermark = options.idle_us is None and options.exclude_idle_us is None
         self._has_several_sources = bool(options.sources)
         self.source_progress: Sequence[SourceProgress] = ()  # Other threads read this and silent_sources.
         self.silent_sources: Sequence[SourceProgress] = ()
         self.stalled: list[tuple[str, ...]] = [()] * workers  # the stalled partitions that each worker last reported
         self.waits: tuple[str, ...] = ()  # set by mrcore.streaming.runner.watchdog
-        self._rests_us = [0] * workers  # how long each worker has had no input
+        self._worker_silence_us = [0] * workers  # how long each worker has had no input
         self._snapshot = state.snapshot  # the last checkpoint
         # The state of the sources and the files of the sinks, saved for the next checkpoint
-        self._marked = dict[int, bytes]()
-        self._kept = tuple[str, ...]()
+        self._source_states = dict[int, bytes]()
+        self._sink_files = tuple[str, ...]()
         self._in_flight: _Publication | None = None
         self.source = open_source(self._snapshot)
         self.ledger = Ledger(options, state.records, workers, tables.versions, overlaps=output.has_thread)
         self._catching_up = CatchingUp(workers) if output.is_behind else None
-        self._wanted = collections.deque[StopWanted | CutWanted]()  # requests from other threads
+        self._requests = collections.deque[StopWanted | CutWanted]()  # requests from other threads
         self._cuts = collections.deque[Future[Cut]]()  # pending cut() calls
         self._failure: str | None = None  # the error that ended the run, reported by later cut() calls
         self._drains = False
-        self._looked_s = -math.inf
+        self._last_discovery_s = -math.inf
         self._reported_s = -math.inf
         # A self-pipe through which other threads wake the loop
         self._woken, self._wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
@@ -212,11 +212,11 @@ class StreamLoop:
         """Asks the stream to stop or drain. Any thread may call this."""
         if not drains:
             self.outages.give_up_soon()
-        self._want(StopWanted(drains))
+        self._request(StopWanted(drains))
 
-    def stop_behind_journal(self) -> None:
+    def stop_after_replay(self) -> None:
         """Asks the stream to stop once it has replayed the journal, however long servers are unavailable."""
-        self._want(StopWanted(False))
+        self._request(StopWanted(False))
 
     def cut(self) -> Future[Cut]:
         """Asks for the current epoch to end, and returns a future of its source offsets. Any thread may call this."""
@@ -224,14 +224,14 @@ class StreamLoop:
         future = Future[Cut]()
         with self._lock:
             if self._wake < 0:
-                raise _too_late(self._failure)
+                raise _cut_after_end_error(self._failure)
             self._cuts.append(future)
-        self._want(CutWanted())
+        self._request(CutWanted())
         return future
 
-    def _want(self, event: StopWanted | CutWanted) -> None:
+    def _request(self, event: StopWanted | CutWanted) -> None:
         """Queues a request for the main loop, and wakes the loop."""
-        self._wanted.append(event)
+        self._requests.append(event)
         self._wake_up()
 
     def _wake_up(self) -> None:
@@ -272,9 +272,9 @@ class StreamLoop:
         try:
             self._workers = self._start_workers(self.source, None)
             try:
-                self._do(self.ledger.begin(_now_us()))  # replays the input of an earlier run
+                self._perform_all(self.ledger.begin(_now_us()))  # replays the input of an earlier run
                 while not self.ledger.has_ended:
-                    self._go_on()
+                    self._run_iteration()
                 if (error := self._error or (self._retry and self._retry.error)) is not None:
                     raise error
             finally:
@@ -283,7 +283,7 @@ class StreamLoop:
                 # transaction would block consumers.
                 self._output.abandon(STOPPING_S)
                 self._reconciler.report()
-                self._reports.tell_totals(self.counters)
+                self._reports.report_totals(self.counters)
         except Exception as failure:
             self._failure = str(failure)
             raise
@@ -294,40 +294,40 @@ class StreamLoop:
                 self._wake = -1
                 self._woken = -1
             while self._cuts:
-                self._cuts.popleft().set_exception(_too_late(self._failure))
+                self._cuts.popleft().set_exception(_cut_after_end_error(self._failure))
         return self._is_drained
 
-    def _go_on(self) -> None:
+    def _run_iteration(self) -> None:
         """Runs one iteration of the loop: polls the sources, handles worker events, and waits for more work."""
         if self._in_flight is not None and self._in_flight.outcome.done():
-            self._do([AwaitPublished()])
+            self._perform_all([AwaitPublished()])
             if self.ledger.has_ended:
                 return
         if self.ledger.is_replaying:
             self.source.check_replay()
         else:
             self.source.check()
-            self._look()
+            self._run_periodic_tasks()
             if self.ledger.has_ended:
                 return
-        if self.state.look_after(self._sync):
+        if self.state.poll_background_work(self._sync):
             self._tables.sweep(self.state.settled_snapshot.tables)
-            self._do(self._handle(Compacted()))
-        for event in self._hear():
-            if isinstance(event, Reported) and event.error is not None and self._fail(event, event.error):
+            self._perform_all(self._handle(Compacted()))
+        for event in self._next_events():
+            if isinstance(event, Reported) and event.error is not None and self._handle_bad_row(event, event.error):
                 return  # the remaining events came from workers that were just stopped
             self.losses += isinstance(event, Lost)
-            self._do(self._handle(event))
+            self._perform_all(self._handle(event))
             if isinstance(event, Reported) and any(partition.state == "finished" for partition in event.progress):
-                self._looked_s = -math.inf
+                self._last_discovery_s = -math.inf
             if self.ledger.has_ended:  # the workers are exiting too, so ignore their remaining events
                 return
         if (catching_up := self._catching_up) is not None and catching_up.is_at_end and not catching_up.has_asked:
             catching_up.has_asked = True
-            self._want(CutWanted())
+            self._request(CutWanted())
         self._wait()
 
-    def _fail(self, report: Reported, error: MrcoreError) -> bool:
+    def _handle_bad_row(self, report: Reported, error: MrcoreError) -> bool:
         """Arranges for the rows that precede a bad row to be published before the stream fails.
 
         Returns:
@@ -336,11 +336,11 @@ class StreamLoop:
         """
         if report.unclean is not None:
             self._retry = Retry(*report.unclean, error)
-            self._do(self._handle(Lost(report.worker)))
+            self._perform_all(self._handle(Lost(report.worker)))
             return True
         if self._error is None:
             self._error = error
-            self._do(self._handle(CutWanted()))
+            self._perform_all(self._handle(CutWanted()))
         return False
 
     def _sync(self) -> None:
@@ -353,17 +353,17 @@ class StreamLoop:
         if self._catching_up is not None:
             self._catching_up.note(event)
         if isinstance(event, Reported):
-            self._rests_us[event.worker] = event.silence_us
+            self._worker_silence_us[event.worker] = event.silence_us
             self.stalled[event.worker] = event.stalled
             if event.operators:
-                self.meter.hear_operators(event.worker, event.operators)
+                self.meter.add_operator_counts(event.worker, event.operators)
         if isinstance(event, CutDone | Staged) and not self.ledger.is_replaying:
-            self._reports.tell_findings(event.findings)
+            self._reports.report_findings(event.findings)
             if isinstance(event, CutDone) and not event.worker:
                 lost = self._files_lost - self.ledger.counters.get(_LOST, 0)
                 event = event._replace(counters=(*event.counters, (_LOST, lost))) if lost else event
         elif isinstance(event, CutDone | Staged):
-            self._reconciler.hear(event)
+            self._reconciler.record_reply(event)
         was_replaying = self.ledger.is_replaying
         actions = self.ledger.handle(event, _now_us())
         if was_replaying and isinstance(event, Staged) and not self.ledger.is_replaying:
@@ -374,32 +374,32 @@ class StreamLoop:
             self.source_progress = self.ledger.sources  # so that no source appears to trail the stream's watermark
         return actions
 
-    def _look(self) -> None:
+    def _run_periodic_tasks(self) -> None:
         """Discovers new files, prints warnings, refreshes join tables, and handles stop and cut requests."""
         now_s = time.monotonic()
-        if self.source.clear() or now_s - self._looked_s >= LOOK_S:
-            self._look_for_files()
-            self._looked_s = now_s
+        if self.source.clear() or now_s - self._last_discovery_s >= DISCOVERY_INTERVAL_S:
+            self._discover_partitions()
+            self._last_discovery_s = now_s
         if self._reconciler.report() or self.source.wants_snapshot():
             self.ledger.hasten_snapshot(_now_us())
         if now_s - self._reported_s >= REPORT_S:
             self._reported_s = now_s
-            self._reports.tell_new(self.counters, now_s)
+            self._reports.report_increases(self.counters, now_s)
             self.source_progress = self.ledger.sources
-            self.silent_sources = silent_among(self.source_progress, min(self._rests_us))
+            self.silent_sources = silent_among(self.source_progress, min(self._worker_silence_us))
             for source in self.silent_sources:
-                self._reports.tell_silent(source, self.state.identity.paths[source.number][0], now_s)
-            if self._may_hold:
-                self._reports.tell_empty(self.ledger.cuts.values(), self.source.lag, now_s)
-            if self._tables.look():
-                self._do(self._handle(Refreshed(self._tables.versions)))
-        while self._wanted:
-            request = self._wanted.popleft()
+                self._reports.report_silent_source(source, self.state.identity.paths[source.number][0], now_s)
+            if self._empty_holds_watermark:
+                self._reports.report_empty_partitions(self.ledger.cuts.values(), self.source.lag, now_s)
+            if self._tables.poll_refresh():
+                self._perform_all(self._handle(Refreshed(self._tables.versions)))
+        while self._requests:
+            request = self._requests.popleft()
             if isinstance(request, StopWanted) and request.drains:  # a drain includes all files that exist now
                 self._drains = True
                 self.source.finish()
-                self._look_for_files()
-            self._do(self._handle(request))
+                self._discover_partitions()
+            self._perform_all(self._handle(request))
 
     def _wait(self) -> None:
         """Waits for a worker event, new input, a request, or the next deadline."""
@@ -407,29 +407,29 @@ class StreamLoop:
         if not self.ledger.is_replaying:  # sources are not polled during a replay
             watched += self.source.descriptors()
         until_us = self.ledger.wait_us(_now_us())
-        timeout_s = LOOK_S if until_us is None else min(LOOK_S, until_us / 1e6)
+        timeout_s = DISCOVERY_INTERVAL_S if until_us is None else min(DISCOVERY_INTERVAL_S, until_us / 1e6)
         if not self.ledger.is_replaying:
-            timeout_s = max(0.0, min(timeout_s, self._looked_s + LOOK_S - time.monotonic()))
+            timeout_s = max(0.0, min(timeout_s, self._last_discovery_s + DISCOVERY_INTERVAL_S - time.monotonic()))
         self._turn(IDLE)
         self._workers.wait(watched, timeout_s)
         self._turn(JOURNAL)
         with contextlib.suppress(BlockingIOError):
             os.read(self._woken, 64)
 
-    def _hear(self) -> list[Event]:
+    def _next_events(self) -> list[Event]:
         """Returns the workers' pending events, or a single ``Ticked`` if there are none."""
-        events = self._workers.hear()
+        events = self._workers.poll_events()
         self._turn(JOURNAL)
         return events or [Ticked()]
 
-    def _look_for_files(self) -> None:
+    def _discover_partitions(self) -> None:
         """Scans the sources for new partitions, and passes them to the ledger."""
         self._turn(SOURCE)
         partitions = self.source.look(time.time())
         self._turn(JOURNAL)
-        self._do(self._handle(Found(tuple(partitions))))
+        self._perform_all(self._handle(Found(tuple(partitions))))
 
-    def _do(self, actions: list[Action]) -> None:
+    def _perform_all(self, actions: list[Action]) -> None:
         """Performs the ledger's actions, including those that it returns in response to their replies."""
         waiting = collections.deque(actions)
         while waiting:
@@ -447,7 +447,7 @@ class StreamLoop:
                 self._letters.append(record.epoch, self.ledger.counters.get("records_skipped", 0))
                 self.state.append(record)
                 if self.state.program.source_functions and self.state.program.has_user_functions:
-                    self._reports.tell_unused_workers(self.ledger.cuts.values(), len(self._rests_us))
+                    self._reports.report_unused_workers(self.ledger.cuts.values(), len(self._worker_silence_us))
             case Retract(epoch):
                 self._output.retract(epoch)
             case Publish(epoch, outputs, journalled):
@@ -470,18 +470,20 @@ class StreamLoop:
             case TellCut(epoch, partitions):
                 self._answer_cuts(epoch, partitions)
             case Mark():
-                self._marked = self.source.state()
+                self._source_states = self.source.state()
             case Keep(epoch):
-                self._kept = self._output.keep(epoch)
-                self.state.mark(self._kept)
+                self._sink_files = self._output.save_checkpoint(epoch)
+                self.state.mark(self._sink_files)
             case Compact(snapshot):
-                self._snapshot = msgspec.structs.replace(snapshot, kept=self._kept).with_found(self._marked)
+                self._snapshot = msgspec.structs.replace(snapshot, kept=self._sink_files).with_found(
+                    self._source_states
+                )
                 self.state.compact(self._snapshot, self._sync)
             case End(is_drained):
                 self._is_drained = is_drained
                 self.source.last_cuts = tuple(self.ledger.cuts.values())
             case Restart():
-                self._begin_anew()
+                self._restart_from_checkpoint()
             case _:
                 if isinstance(action, Close):
                     self.meter.note_cut()
@@ -495,9 +497,9 @@ class StreamLoop:
         outcome.result()
         self._in_flight = None
         self._note_published(progress.epoch, outputs)
-        self.outages.renew_patience()
-        if self.ledger.is_queued and self._wanted and self._wanted[0] == StopWanted(drains=False):
-            self._do(self._handle(self._wanted.popleft()))  # so that the staged epoch is the last one
+        self.outages.extend_stop_deadline()
+        if self.ledger.is_queued and self._requests and self._requests[0] == StopWanted(drains=False):
+            self._perform_all(self._handle(self._requests.popleft()))  # so that the staged epoch is the last one
         return Published(progress.epoch)
 
     def _note_published(self, epoch: int, outputs: Sequence[Output]) -> None:
@@ -526,14 +528,14 @@ class StreamLoop:
         while self._cuts:
             self._cuts.popleft().set_result(cut)
 
-    def _begin_anew(self) -> None:
+    def _restart_from_checkpoint(self) -> None:
         """Restarts the sources and all workers from the last checkpoint, removing the files written since."""
         self._workers.close()
         self.source.close()
         self._reconciler.report()
         self._output.clear()
-        self.state.go_back()
-        self._looked_s = -math.inf
+        self.state.roll_back()
+        self._last_discovery_s = -math.inf
         self._error = None
         self.source = self._open_source(self._snapshot)
         self._lost_before = self.ledger.counters.get(_LOST, 0)
@@ -542,7 +544,7 @@ class StreamLoop:
         self._workers = self._start_workers(self.source, self._retry)
 
 
-def _too_late(failure: str | None) -> UsageError:
+def _cut_after_end_error(failure: str | None) -> UsageError:
     """Returns the error for a ``cut()`` call after the stream has ended."""
     if failure is not None:
         return UsageError(f"cannot cut() a stream that has ended with an error: {failure}")

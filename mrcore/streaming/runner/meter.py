@@ -138,16 +138,16 @@ class Meter:
         self.cut_size = 0
         self.state_sizes: dict[int, dict[str, int]] = {}
         self._flows = dict[str, tuple[int, int]](), time.monotonic()  # Totals.flows and Totals.flows_at_s
-        self._told = [Spent()] * (workers if workers > 1 else 0)
+        self._worker_totals = [Spent()] * (workers if workers > 1 else 0)
         self._totals = collections.deque([self.totals(0)], WINDOW)
         self._before_epoch = self.oldest  # the last sample before the last epoch
         self._series = collections.deque[Sample](maxlen=SERIES_MAX)
 
-    def hear(self, worker: int, spent: Spent) -> None:
+    def add_worker_time(self, worker: int, spent: Spent) -> None:
         """Adds a worker process's stopwatch measurements since its previous report."""
-        self._told[worker] = self._told[worker].plus(spent)
+        self._worker_totals[worker] = self._worker_totals[worker].plus(spent)
 
-    def hear_operators(self, worker: int, counts: Sequence[OperatorCounts]) -> None:
+    def add_operator_counts(self, worker: int, counts: Sequence[OperatorCounts]) -> None:
         """Adds the row counts and state sizes of a worker's operators for one epoch.
 
         The dicts are replaced rather than mutated, because other threads read them.
@@ -162,11 +162,11 @@ class Meter:
 
     def note_cut(self) -> None:
         """Records the total bytes read at the end of an epoch, when the offsets of all partitions are known."""
-        self.cut_size = self.watch.size + sum([spent.size for spent in self._told])
+        self.cut_size = self.watch.size + sum([spent.size for spent in self._worker_totals])
 
     def totals(self, rows_out: int) -> Totals:
         """Returns the current cumulative counters."""
-        return Totals(time.monotonic(), (self.watch.read(), *self._told), rows_out, *self._flows)
+        return Totals(time.monotonic(), (self.watch.read(), *self._worker_totals), rows_out, *self._flows)
 
     def operator_rates(self, now: Totals) -> dict[str, tuple[float, float]]:
         """Returns the input and output rows per second of each operator.

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.runner.state_folder import Identity, StateFolder
 
 
-def check_apart(plan: StreamPlan, identity: Identity) -> None:
+def check_outputs_outside_input(plan: StreamPlan, identity: Identity) -> None:
     """Checks that a stream would not read its own files.
 
     Raises:
@@ -65,9 +65,9 @@ def _source_of(plan: StreamPlan, state: StateFolder, number: int) -> ReadSource:
     paths = state.identity.paths[number]
     code = plan.code.sources.get(number)  # the program before an upgrade may have had another source
     if code is not None and code.messages is not None:
-        from mrcore.streaming.runner.kept_rules import source_by_kept_rules
+        from mrcore.streaming.runner.kept_rules import source_with_stored_rules
 
-        return source_by_kept_rules(code.messages, state, number)
+        return source_with_stored_rules(code.messages, state, number)
     if code is not None and code.listener is not None:
         from mrcore.streaming.inputs.listening import ListeningSource
 

@@ -116,7 +116,7 @@ def _graph(
     sizes: Mapping[bytes, int],
 ) -> list[OperatorStatus]:
     """Returns the status of each operator in topological order, without row counts and rates."""
-    checkpointed = _checkpointed(program, snapshot, sizes)
+    checkpointed = _checkpoint_sizes(program, snapshot, sizes)
     versions = dict(enumerate(() if snapshot is None else snapshot.tables))
     graph = []
     for lookup in program.lookups:
@@ -127,7 +127,7 @@ def _graph(
             continue
         watermark = progress.watermark
         if isinstance(operator, Source) and len(program.sources) > 1 and watermark != TIME_MAX:
-            watermark = _own_watermark(operator.number, progress, sources)
+            watermark = _source_watermark(operator.number, progress, sources)
         elif watermark not in (TIME_MIN, TIME_MAX):
             watermark = add(watermark, -program.delays[operator.name])
         inputs = tuple(dict.fromkeys(_inputs_of(program, operator)))
@@ -136,7 +136,7 @@ def _graph(
     return graph
 
 
-def _checkpointed(program: Program, snapshot: Snapshot | None, sizes: Mapping[bytes, int]) -> dict[str, int]:
+def _checkpoint_sizes(program: Program, snapshot: Snapshot | None, sizes: Mapping[bytes, int]) -> dict[str, int]:
     """Returns the bytes of each stateful operator in a checkpoint. A source's state is the ids of ``distinct``."""
     if snapshot is None or not snapshot.epoch:
         return {}
@@ -148,7 +148,7 @@ def _checkpointed(program: Program, snapshot: Snapshot | None, sizes: Mapping[by
     return id_sizes | {operator.name: totals[operator.name] for operator in program.stateful}
 
 
-def _own_watermark(number: int, progress: StreamProgress, sources: Sequence[SourceProgress]) -> int:
+def _source_watermark(number: int, progress: StreamProgress, sources: Sequence[SourceProgress]) -> int:
     """Returns the watermark of source ``number``, computed from its partitions if ``sources`` lacks it."""
     for source in sources:
         if source.number == number:

@@ -56,7 +56,7 @@ class Reconciler:
         self._unlettered_rows = 0
         self._skipped_rows = 0
 
-    def hear(self, answer: CutDone | Staged) -> None:
+    def record_reply(self, answer: CutDone | Staged) -> None:
         """Records the skipped rows and input changes that a worker reported while replaying an epoch."""
         self._skipped_rows += dict(answer.counters).get("records_skipped", 0)
         for change in answer.input_changes if isinstance(answer, CutDone) else ():

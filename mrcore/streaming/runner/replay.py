@@ -14,7 +14,7 @@ from mrcore.streaming.epochs.events import Assign, Close, Cut, Publish, Restore,
 from mrcore.streaming.epochs.ledger import Ledger
 from mrcore.streaming.epochs.options import Options
 from mrcore.streaming.inputs.files import FileSource
-from mrcore.streaming.runner.own_worker import OwnWorker
+from mrcore.streaming.runner.own_worker import InProcessWorker
 from mrcore.streaming.runner.stream_sources import StreamSources
 from mrcore.streaming.state.table_files import TABLES
 from mrcore.streaming.worker.worker import Settings
@@ -73,7 +73,7 @@ def replay_epoch(stream: StoredStream, epoch: int, folder: bytes, memory: int) -
         tables = os.path.join(stream.path, TABLES)
         with tempfile.TemporaryDirectory(dir=os.fsdecode(folder)) as scratch_dir:
             settings = Settings(0, os.fsencode(scratch_dir), staged, memory, begun=stream.runs, tables=tables)
-            worker = OwnWorker(program, {}, settings, followed)
+            worker = InProcessWorker(program, {}, settings, followed)
             try:
                 return _replay(Ledger(Options(), records, tables=records[-1].tables), worker)
             finally:
@@ -82,7 +82,7 @@ def replay_epoch(stream: StoredStream, epoch: int, folder: bytes, memory: int) -
         followed.close()
 
 
-def _replay(ledger: Ledger, worker: OwnWorker) -> tuple[Output, ...]:
+def _replay(ledger: Ledger, worker: InProcessWorker) -> tuple[Output, ...]:
     """Performs the ledger's actions until the replay ends, and returns the files of the last epoch.
 
     The ledger itself compares that epoch's rows with the journal.

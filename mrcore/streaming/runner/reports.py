@@ -48,7 +48,7 @@ def silent_among(sources: Sequence[SourceProgress], rest_us: int) -> list[Source
     """Returns the sources that hold back the watermark and have been silent for at least ``SILENCE_US``.
 
     Args:
-        rest_us: how long the workers have had nothing to read. A stream that is merely slow has no silent source.
+        remaining_us: how long the workers have had nothing to read. A stream that is merely slow has no silent source.
     """
     holding = [source for source in sources if source.is_holding]
     min_watermark = min([source.watermark for source in holding], default=None)
@@ -76,44 +76,44 @@ class Reports:
         self, totals: Mapping[str, int], *, is_command: bool = False, letters: bytes = b"", has_keyed: bool = False
     ) -> None:
         self._kinds = (replace(KINDS[0], what=LATE_FOR_OPERATORS), *KINDS[1:]) if has_keyed else KINDS
-        self._told = dict(totals)
+        self._reported_totals = dict(totals)
         self._is_command = is_command
         self._letters = f"see {shown(letters)}"
-        self._told_s: dict[str, float] = {}
+        self._last_report_s: dict[str, float] = {}
         self._empty_s = 0.0  # since when a partition has been empty while others had rows
-        self._found: dict[Kind, None] = {}
+        self._reported_kinds: dict[Kind, None] = {}
         self._has_counted_partitions = False
 
-    def tell_findings(self, findings: Iterable[Finding]) -> None:
+    def report_findings(self, findings: Iterable[Finding]) -> None:
         """Prints a warning for each kind of problem in the data, the first time that it occurs."""
         for finding in findings:
-            if finding.kind.is_told and finding.kind not in self._found:
-                self._found[finding.kind] = None
+            if finding.kind.is_told and finding.kind not in self._reported_kinds:
+                self._reported_kinds[finding.kind] = None
                 self._note(finding.text(is_final=False))
 
-    def tell_new(self, totals: Mapping[str, int], now_s: float) -> None:
+    def report_increases(self, totals: Mapping[str, int], now_s: float) -> None:
         """Prints the counters that have grown, each at most once per ``INTERVAL_S``."""
         for kind in self._kinds:
             total = totals.get(kind.counter, 0)
-            reported_total = self._told.get(kind.counter, 0)
-            if total > reported_total and now_s - self._told_s.get(kind.counter, -math.inf) >= INTERVAL_S:
-                self._told[kind.counter] = total
-                self._told_s[kind.counter] = now_s
+            reported_total = self._reported_totals.get(kind.counter, 0)
+            if total > reported_total and now_s - self._last_report_s.get(kind.counter, -math.inf) >= INTERVAL_S:
+                self._reported_totals[kind.counter] = total
+                self._last_report_s[kind.counter] = now_s
                 count = f"{total - reported_total:,} more, {total:,} so far" if reported_total else f"{total:,} so far"
                 self._note(f"{kind.what}: {count}: {kind.advice or self._letters}")
 
-    def tell_silent(self, source: SourceProgress, path: bytes, now_s: float) -> None:
+    def report_silent_source(self, source: SourceProgress, path: bytes, now_s: float) -> None:
         """Warns that a silent source holds back the watermark, at most once per ``INTERVAL_S``."""
         name = f"source {source.number}"
-        if now_s - self._told_s.get(name, -math.inf) >= INTERVAL_S:
-            self._told_s[name] = now_s
+        if now_s - self._last_report_s.get(name, -math.inf) >= INTERVAL_S:
+            self._last_report_s[name] = now_s
             self._note(
                 f"{shown(path)} has been silent for {source.silence_us // 1_000_000:,} s, and holds back the "
                 "watermark: rows of the other inputs wait in the state. To continue without a silent input, give it "
                 "with_time(..., exclude_idle='1m'); its later rows may then be late"
             )
 
-    def tell_empty(
+    def report_empty_partitions(
         self, cuts: Collection[PartitionCut], lag: Callable[[PartitionCut], int | None], now_s: float
     ) -> None:
         """Warns that partitions without messages hold back the watermark, once that has lasted ``SILENCE_US``."""
@@ -122,8 +122,11 @@ class Reports:
             self._empty_s = 0.0
             return
         self._empty_s = self._empty_s or now_s
-        if now_s - self._empty_s >= SILENCE_US / 1e6 and now_s - self._told_s.get("empty", -math.inf) >= INTERVAL_S:
-            self._told_s["empty"] = now_s
+        if (
+            now_s - self._empty_s >= SILENCE_US / 1e6
+            and now_s - self._last_report_s.get("empty", -math.inf) >= INTERVAL_S
+        ):
+            self._last_report_s["empty"] = now_s
             others = f", as do {len(empty) - 1:,} more" if len(empty) > 1 else ""
             self._note(
                 f"{shown(split_partition_name(empty[0].name)[1])} has had no messages, and holds back the watermark"
@@ -131,7 +134,7 @@ class Reports:
                 "silent partitions"
             )
 
-    def tell_unused_workers(self, cuts: Collection[PartitionCut], workers: int) -> None:
+    def report_unused_workers(self, cuts: Collection[PartitionCut], workers: int) -> None:
         """Warns once if there are fewer partitions than workers, so that some workers run no user functions."""
         if not cuts or self._has_counted_partitions:
             return
@@ -144,11 +147,11 @@ class Reports:
                 "fewer workers"
             )
 
-    def tell_totals(self, totals: Mapping[str, int]) -> None:
+    def report_totals(self, totals: Mapping[str, int]) -> None:
         """Prints all counters that are not zero, at the end of the run."""
         for kind in self._kinds:
             if total := totals.get(kind.counter, 0):
-                advice = "" if kind.counter in self._told_s else f": {kind.advice or self._letters}"
+                advice = "" if kind.counter in self._last_report_s else f": {kind.advice or self._letters}"
                 self._note(f"{kind.what}: {total:,} in all{advice}")
 
     def _note(self, text: str) -> None:

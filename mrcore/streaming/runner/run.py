@@ -18,22 +18,22 @@ from mrcore.storage.outputs.output_guard import Kind, check_output, claim_output
 from mrcore.streaming.epochs.options import Options
 from mrcore.streaming.failover.entries import SKIPPED
 from mrcore.streaming.planner.stream_code import StreamCode
-from mrcore.streaming.planner.stream_options import StreamSettings, spelled
+from mrcore.streaming.planner.stream_options import StreamSettings, option_names_in_errors
 from mrcore.streaming.program import Keyed
 from mrcore.streaming.runner.control import StreamControl
 from mrcore.streaming.runner.first_start import FirstStart
 from mrcore.streaming.runner.loop import StreamLoop
 from mrcore.streaming.runner.meter import Meter
-from mrcore.streaming.runner.opening_sources import check_apart, source_opener
+from mrcore.streaming.runner.opening_sources import check_outputs_outside_input, source_opener
 from mrcore.streaming.runner.reconciler import Reconciler
 from mrcore.streaming.runner.reports import Reports
 from mrcore.streaming.runner.starting_workers import start_workers
 from mrcore.streaming.runner.state_folder import VERSION, Identity, SourceIdentity, StateFolder
-from mrcore.streaming.runner.stored import check_place
+from mrcore.streaming.runner.stored import check_state_directory
 from mrcore.streaming.runner.stored_functions import store_functions
 from mrcore.streaming.runner.stream_inputs import inputs_of
 from mrcore.streaming.runner.stream_tables import StreamTables, TableSource
-from mrcore.streaming.runner.upgrade import fit_state
+from mrcore.streaming.runner.upgrade import migrate_state
 from mrcore.streaming.runner.worker_processes import start_supply
 from mrcore.streaming.sinks.epoch_sinks import EpochSinks
 from mrcore.streaming.sinks.output_folder import FolderEnd
@@ -137,10 +137,10 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
     Raises:
         MrcoreError: a source, an operator, a sink or the state failed.
     """
-    check_place(plan.state)
+    check_state_directory(plan.state)
     wanted = identity_of(plan)
-    check_apart(plan, wanted)
-    directories = _places_of(plan)
+    check_outputs_outside_input(plan, wanted)
+    directories = _written_directories(plan)
     for path, kind in directories:
         check_output(path, kind, [directory for directory, _ in directories])
     if (dead_letter_path := plan.settings.skipped) is not None:
@@ -148,15 +148,15 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
     if (olddir := plan.settings.olddir) is not None and not os.path.isdir(olddir):
         name = "--olddir" if plan.is_command else "olddir="
         note(f"{name}: no such directory: {shown(olddir)}: unless rotation creates it, check the name")
-    with StreamControl(plan.state, wanted.output) as control, spelled(is_command=plan.is_command):
+    with StreamControl(plan.state, wanted.output) as control, option_names_in_errors(is_command=plan.is_command):
         first_start = FirstStart(wanted.id, plan.state, [path for path, kind in directories if kind == "output"])
         if any(source.messages for source in plan.code.sources.values()):
             from mrcore.streaming.runner.kept_rules import with_rules
 
             wanted = with_rules(plan, wanted)
-        identity = fit_state(plan, wanted, _recover)
+        identity = migrate_state(plan, wanted, _recover)
         first_start.is_kept = identity.id != wanted.id
-        with _open_state(plan, identity) as state, first_start, _opened(plan, state) as (loop, output):
+        with _open_state(plan, identity) as state, first_start, _open_loop(plan, state) as (loop, output):
             for path, _ in directories:
                 claim_output(path)
             if dead_letter_path is not None:
@@ -177,7 +177,7 @@ def _open_state(plan: StreamPlan, identity: Identity) -> StateFolder:
     return StateFolder(plan.state, identity, plan.sync) if plan.open_state is None else plan.open_state(identity)
 
 
-def _places_of(plan: StreamPlan) -> list[tuple[bytes, Kind]]:
+def _written_directories(plan: StreamPlan) -> list[tuple[bytes, Kind]]:
     """Returns the path and kind of each directory that a stream writes."""
     directories: list[tuple[bytes, Kind]] = [(plan.state, "state")]
     for end in plan.ends:
@@ -211,7 +211,7 @@ def identity_of(plan: StreamPlan) -> Identity:
 
 
 @contextlib.contextmanager
-def _opened(
+def _open_loop(
     plan: StreamPlan, state: StateFolder, reporter: type[Reports] = Reports
 ) -> Iterator[tuple[StreamLoop, EpochSinks]]:
     """Opens a stream's sinks and sources, and yields its loop, not yet started, and the sinks."""
@@ -225,7 +225,7 @@ def _opened(
         output = EpochSinks(
             plan.ends, state, plan.memory // 4, plan.sync, plan.outages, refusals, on_partial=plan.settings.on_partial
         )
-        stack.callback(output.leave)
+        stack.callback(output.close)
         if plan.workers > 1:
             # A new pool imports its modules while the state is read.
             supply = plan.supply or stack.enter_context(contextlib.closing(start_supply()))
@@ -284,15 +284,15 @@ def _recover(plan: StreamPlan, identity: Identity, records: list[Record], progra
         state.commit()
         state.records = records
         state.program = program
-        with _opened(plan, state, _NoReports) as (loop, _):
-            loop.stop_behind_journal()
+        with _open_loop(plan, state, _NoReports) as (loop, _):
+            loop.stop_after_replay()
             loop.run()
 
 
 def _run(loop: StreamLoop, control: StreamControl, output: EpochSinks, began: Began) -> bool:
     """Runs the loop to its end. Returns whether the stream was drained."""
     loop.source.start(functools.partial(loop.stop, drains=True))
-    with control.attend(loop, output.views):
+    with control.serving(loop, output.views):
         began(loop, output.views)
         is_drained = loop.run()
         if is_drained:

@@ -13,9 +13,9 @@ from mrcore.errors import MrcoreError, OutputExistsError, UsageError, shown
 from mrcore.plan.reader_flags import as_arguments
 from mrcore.storage.job_history.stream_records import find_record, is_stream_running
 from mrcore.streaming.failover.entries import ANSWER_NAME
-from mrcore.streaming.planner.stream_options import spelled
+from mrcore.streaming.planner.stream_options import option_names_in_errors
 from mrcore.streaming.runner.run import StreamResult, identity_of, run_stream
-from mrcore.streaming.runner.state_folder import StateChangedError, StateTakenError, read_begun
+from mrcore.streaming.runner.state_folder import StateChangedError, StateTakenError, read_stored_identity
 from mrcore.streaming.runner.stored import StoredStream
 from mrcore.streaming.runner.upgrade_checks import check_start
 
@@ -24,12 +24,12 @@ if TYPE_CHECKING:
     import threading
     from collections.abc import Callable, Iterator, Mapping
 
-    from mrcore.streaming.failover.holder import Holder
+    from mrcore.streaming.failover.holder import StateHolder
     from mrcore.streaming.runner.loop import StreamLoop
     from mrcore.streaming.runner.run import Began, StreamPlan
     from mrcore.streaming.sinks.served_end import ServedSink
 
-LOOK_S = 0.05
+LOCK_POLL_S = 0.05
 """The interval at which a standby polls the lock of a local state."""
 
 
@@ -45,7 +45,7 @@ def run_in_turn(plan: StreamPlan, began: Began, waits: Callable[[], None], stopp
     """
     if not is_url(plan.state) and not plan.settings.standby:
         return run_stream(plan, began)
-    with spelled(is_command=plan.is_command):
+    with option_names_in_errors(is_command=plan.is_command):
         if plan.settings.standby and plan.begun is not None:
             with rewritten_notes(lambda text: ""):  # fail now, not at the takeover, if the state is incompatible
                 check_start(plan, plan.begun, identity_of(plan))
@@ -67,34 +67,34 @@ def _run_local(plan: StreamPlan, began: Began, stopped: threading.Event) -> Stre
             if not has_announced:
                 has_announced = True
                 note(f"{shown(plan.state)}: standing by for the process that runs the stream")
-            if stopped.wait(LOOK_S):
-                return _without_run(plan)
+            if stopped.wait(LOCK_POLL_S):
+                return _empty_result(plan)
         if (record := find_record(plan.state)) is not None and record.outcome == "drained":
             with contextlib.suppress(MrcoreError):  # the record may belong to a deleted state
                 if (stored := StoredStream(plan.state)).is_drained:
-                    return _without_run(plan, stored.progress.counters, is_drained=True)
+                    return _empty_result(plan, stored.progress.counters, is_drained=True)
         try:
-            return run_stream(_planned_for(plan, plan.state), begin)
+            return run_stream(_replan_if_changed(plan, plan.state), begin)
         except (OutputExistsError, StateChangedError) as error:
             is_race = isinstance(error, StateTakenError | StateChangedError) or is_stream_running(plan.state)
             if has_begun or not is_race:
                 raise
-        if stopped.wait(LOOK_S):
-            return _without_run(plan)
+        if stopped.wait(LOCK_POLL_S):
+            return _empty_result(plan)
 
 
 def _run_in_store(plan: StreamPlan, began: Began, waits: Callable[[], None], stopped: threading.Event) -> StreamResult:
     """Runs a stream under the lease of a state in an object store. A standby that loses the lease waits again."""
-    from mrcore.streaming.failover.holder import Holder, WaitEndedError
+    from mrcore.streaming.failover.holder import StateHolder, WaitEndedError
 
     url = os.fsdecode(plan.state)
     while True:
-        with Holder(url, plan.outages, stopped) as holder:
+        with StateHolder(url, plan.outages, stopped) as holder:
             try:
                 holder.wait_for_lease(is_standby=plan.settings.standby)
-                return _take_turn(plan, holder, began)
+                return _take_over_and_run(plan, holder, began)
             except WaitEndedError:
-                return _without_run(plan)
+                return _empty_result(plan)
             except Exception:
                 # After a lost lease, the error may come from a sink that the successor fenced.
                 if not holder.has_lost():
@@ -104,10 +104,10 @@ def _run_in_store(plan: StreamPlan, began: Began, waits: Callable[[], None], sto
         waits()
         note(f"{shown(url)}: another process has taken over the stream, so this one stands by")
         if stopped.is_set():
-            return _without_run(plan)
+            return _empty_result(plan)
 
 
-def _take_turn(plan: StreamPlan, holder: Holder, began: Began) -> StreamResult:
+def _take_over_and_run(plan: StreamPlan, holder: StateHolder, began: Began) -> StreamResult:
     """Takes over a leased state, downloads it to the local cache, and runs the stream.
 
     Starts over if another process changes the journal in the meantime.
@@ -119,25 +119,25 @@ def _take_turn(plan: StreamPlan, holder: Holder, began: Began) -> StreamResult:
         holder.take_over()
         if plan.settings.standby and holder.journal.contents.is_finished:
             records = checked_state(holder.url, holder.journal.contents)[1]
-            return _without_run(plan, counters_of(holder.url, holder.journal.contents, records[-1]), is_drained=True)
+            return _empty_result(plan, counters_of(holder.url, holder.journal.contents, records[-1]), is_drained=True)
         if holder.journal.contents.is_finished:
             raise UsageError(f"the stream was drained and cannot restart: {shown(holder.url)}: use a new state")
         fill_cache(holder)
-        local_plan = _planned_for(plan, holder.cache)._replace(
+        local_plan = _replan_if_changed(plan, holder.cache)._replace(
             state=holder.cache, url=holder.url, open_state=functools.partial(StoreFolder, holder)
         )
         with contextlib.suppress(JournalChangedError), _naming_url(holder):
             return run_stream(local_plan, began)
 
 
-def _planned_for(plan: StreamPlan, folder: bytes) -> StreamPlan:
+def _replan_if_changed(plan: StreamPlan, folder: bytes) -> StreamPlan:
     """Returns the plan, rebuilt if another process has created or upgraded the state since planning."""
-    stored_identity = read_begun(folder)
+    stored_identity = read_stored_identity(folder)
     return plan if plan.replan is None or stored_identity == plan.begun else plan.replan(stored_identity)
 
 
 @contextlib.contextmanager
-def _naming_url(holder: Holder) -> Iterator[None]:
+def _naming_url(holder: StateHolder) -> Iterator[None]:
     """Replaces the cache's path with the state's URL in the warnings and usage errors of a ``with`` block."""
 
     def with_url(text: str) -> str:
@@ -152,6 +152,8 @@ def _naming_url(holder: Holder) -> Iterator[None]:
         raise
 
 
-def _without_run(plan: StreamPlan, counters: dict[str, int] | None = None, *, is_drained: bool = False) -> StreamResult:
+def _empty_result(
+    plan: StreamPlan, counters: dict[str, int] | None = None, *, is_drained: bool = False
+) -> StreamResult:
     """Returns the result of a process that exits without publishing any epoch."""
     return StreamResult(tuple([path for end in plan.ends for path in end.paths]), counters or {}, 0, 0, is_drained)

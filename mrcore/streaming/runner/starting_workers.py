@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from mrcore.streaming.runner.own_worker import OwnWorker
+from mrcore.streaming.runner.own_worker import InProcessWorker
 from mrcore.streaming.runner.stream_sources import StreamSources
 from mrcore.streaming.runner.worker_processes import WorkerProcesses
 from mrcore.streaming.state.table_files import TABLES
@@ -62,8 +62,8 @@ def start_workers(
         for number in range(count)
     ]
     if supply is not None:
-        return WorkerProcesses(supply, state.program, settings, source, meter.hear, code.functions)
-    return OwnWorker(state.program, plan.code.functions, settings[0], source, meter.watch)
+        return WorkerProcesses(supply, state.program, settings, source, meter.add_worker_time, code.functions)
+    return InProcessWorker(state.program, plan.code.functions, settings[0], source, meter.watch)
 
 
 def _sees_order(end: StreamEnd, *, skips_rows: bool) -> bool:

@@ -169,7 +169,7 @@ def state_url(url: str | bytes) -> str:
     return checked_url(url, "state").removesuffix("/") + "/"
 
 
-def read_begun(state: bytes) -> Identity | None:
+def read_stored_identity(state: bytes) -> Identity | None:
     """Returns the identity stored in a state, or None if it has none or :class:`StateFolder` would refuse it.
 
     Args:
@@ -291,7 +291,7 @@ class StateFolder:
             if (change := _read_change(path)) is not None:
                 self._apply(change)
                 encoded = change.records
-            self._check(identity, has_records=bool(encoded))
+            self._check_or_store_identity(identity, has_records=bool(encoded))
             self.records = decode_records(path, encoded, identity.program)
             self.identity = identity
             self.id = identity.id
@@ -302,12 +302,12 @@ class StateFolder:
         self._snapshot = self.snapshot  # the last checkpoint, which may not be in the journal yet
         self.settled = self._snapshot.epoch
         self.settled_snapshot = self._snapshot
-        self._kept: tuple[str, ...] = ()  # the files that the sinks needed at the last mark()
+        self._sink_files: tuple[str, ...] = ()  # the files that the sinks needed at the last mark()
         self._sweep(self._snapshot, 1 << 62)
         # Work that needs an fsync runs in order on one background thread. Each job returns whether it compacted the
         # journal.
-        self._beside = ThreadPool(1, "mrcore-stream-state")
-        self._left: collections.deque[Future[bool]] = collections.deque()
+        self._background = ThreadPool(1, "mrcore-stream-state")
+        self._pending_jobs: collections.deque[Future[bool]] = collections.deque()
         self._compaction: Future[bool] | None = None  # the most recent compaction
         self._marked = self._journal.position  # where the records after the next checkpoint begin
         self._synced_s = time.monotonic()
@@ -375,14 +375,14 @@ class StateFolder:
     def _write_epoch(self, record: Epoch) -> None:
         self._journal.append([encode(record)], sync=self._sync == "epoch")
 
-    def do_beside(self, work: Callable[[], None]) -> None:
+    def run_in_background(self, work: Callable[[], None]) -> None:
         """Runs ``work`` in the background, before the next journal compaction. If it fails, the stream fails."""
 
         def job() -> bool:
             work()
             return False
 
-        self._left.append(self._beside.submit(job))
+        self._pending_jobs.append(self._background.submit(job))
 
     def mark(self, kept: tuple[str, ...]) -> None:
         """Records the current journal position as the point that the next checkpoint captures.
@@ -393,7 +393,7 @@ class StateFolder:
         if self._compaction is not None:  # the position must refer to the journal after the previous compaction
             self._compaction.result()
         self._marked = self._journal.position
-        self._kept = kept
+        self._sink_files = kept
         self._marked_s = time.monotonic()
 
     def compact(self, snapshot: Snapshot, sync_output: Callable[[], None]) -> None:
@@ -406,16 +406,16 @@ class StateFolder:
             sync_output: syncs the published output, which cannot be recomputed once the journal is compacted.
         """
         self._snapshot = snapshot
-        self._compaction = self._beside.submit(self._compact, snapshot, self._marked, sync_output)
-        self._left.append(self._compaction)
+        self._compaction = self._background.submit(self._compact, snapshot, self._marked, sync_output)
+        self._pending_jobs.append(self._compaction)
 
-    def go_back(self) -> None:
+    def roll_back(self) -> None:
         """Removes the runs written since the last checkpoint, before workers restart from that checkpoint."""
-        while self._left:  # that checkpoint may not be in the journal yet
-            self._left.popleft().result()
+        while self._pending_jobs:  # that checkpoint may not be in the journal yet
+            self._pending_jobs.popleft().result()
         self._sweep(self._snapshot, 1 << 62)
 
-    def look_after(self, sync_output: Callable[[], None]) -> bool:
+    def poll_background_work(self, sync_output: Callable[[], None]) -> bool:
         """Collects finished background jobs, and starts a journal sync about once a second.
 
         It does not block. Call it more often than once a second.
@@ -431,18 +431,18 @@ class StateFolder:
             MrcoreError: a background job failed.
         """
         has_compacted = False
-        while self._left and self._left[0].done():
-            has_compacted |= self._left.popleft().result()
-        if not self._is_synced and not self._left and time.monotonic() - self._synced_s >= SYNC_S:
+        while self._pending_jobs and self._pending_jobs[0].done():
+            has_compacted |= self._pending_jobs.popleft().result()
+        if not self._is_synced and not self._pending_jobs and time.monotonic() - self._synced_s >= SYNC_S:
             self._synced_s = time.monotonic()
             self._is_synced = True
-            self._left.append(self._beside.submit(self._sync_journal, sync_output))
+            self._pending_jobs.append(self._background.submit(self._sync_journal, sync_output))
         return has_compacted
 
     def sync(self, sync_output: Callable[[], None]) -> None:
         """Calls ``sync_output``, syncs the journal and waits for both, unless the sync mode is ``none``."""
         if self._sync != "none":
-            self._beside.submit(self._sync_journal, sync_output).result()
+            self._background.submit(self._sync_journal, sync_output).result()
 
     def _sync_journal(self, sync_output: Callable[[], None]) -> bool:
         """Syncs the spooled input, the output and the journal. Returns False, meaning no compaction."""
@@ -476,7 +476,7 @@ class StateFolder:
 
     def _sweep(self, snapshot: Snapshot, epoch: int) -> None:
         """Removes the run files of epochs up to ``epoch`` that neither the checkpoint nor a sink refers to."""
-        referenced = {*self._kept, *[run.file for run in snapshot.runs], *snapshot.kept}
+        referenced = {*self._sink_files, *[run.file for run in snapshot.runs], *snapshot.kept}
         for name in list_names(os.fsdecode(self.runs)):
             if name not in referenced and int(name.partition("-")[0]) <= epoch:
                 os.unlink(os.path.join(self.runs, name.encode()))
@@ -506,7 +506,7 @@ class StateFolder:
             os.unlink(os.path.join(self.path, _CHANGE))
             sync_file(self.path)
 
-    def _check(self, identity: Identity, *, has_records: bool) -> None:
+    def _check_or_store_identity(self, identity: Identity, *, has_records: bool) -> None:
         """Checks that the stored identity equals ``identity``, or stores it if the state is new."""
         path = os.path.join(self.path, PROGRAM)
         text = read_own_file(path)
@@ -522,8 +522,8 @@ class StateFolder:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
         try:
-            self._beside.shutdown()
-            while self._left and kind is None:
-                self._left.popleft().result()
+            self._background.shutdown()
+            while self._pending_jobs and kind is None:
+                self._pending_jobs.popleft().result()
         finally:
             self._journal.close()

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 PROGRAM = "program.json"
 RUNS = "runs"
-_OURS = (PROGRAM, f"{PROGRAM}.new", RUNS, LOCK, NAME, NEW, os.fsdecode(SOCKET))
+_STATE_FILE_NAMES = (PROGRAM, f"{PROGRAM}.new", RUNS, LOCK, NAME, NEW, os.fsdecode(SOCKET))
 _TRIES = 3
 
 
@@ -147,7 +147,7 @@ def sizes_in(state: bytes) -> dict[bytes, int]:
     return sizes
 
 
-def check_place(path: bytes) -> None:
+def check_state_directory(path: bytes) -> None:
     """Checks that a directory, which need not exist, can be used for a stream's state.
 
     Raises:
@@ -159,6 +159,6 @@ def check_place(path: bytes) -> None:
         raise StateTakenError(f"the stream is already running: {shown(path)}: 'mrcore stream stop' stops it")
     with reading(path):
         names = list_names(os.fsdecode(path))
-    if PROGRAM not in names and (others := sorted(set(names) - set(_OURS))):
+    if PROGRAM not in names and (others := sorted(set(names) - set(_STATE_FILE_NAMES))):
         example = shown(others[0])
         raise OutputExistsError(f"not a stream state directory: {shown(path)}: it contains {example}: choose a new one")

@@ -8,7 +8,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from mrcore.connectors.files.cut import joined_cuts
-from mrcore.connectors.partitions import EnumeratorPlace
+from mrcore.connectors.partitions import EnumeratorContext
 from mrcore.errors import Unavailable, UsageError
 from mrcore.storage.epochs.epoch_records import of_source, partition_name, split_partition_name
 
@@ -32,7 +32,7 @@ class StreamSources:
         sources: the sources by number.
         paths: the inputs of each source.
         snapshot: the checkpoint from which the enumerators restore their state.
-        outages, on_gap, is_first_start: see :class:`mrcore.connectors.partitions.EnumeratorPlace`.
+        outages, on_gap, is_first_start: see :class:`mrcore.connectors.partitions.EnumeratorContext`.
 
     Attributes:
         last_cuts: the source offsets at which the stream ended.
@@ -55,7 +55,7 @@ class StreamSources:
         self._enumerators: dict[int, PartitionEnumerator] = {}
         try:
             for number, (source, _) in sources.items():
-                place = EnumeratorPlace(snapshot.found_of(number), outages, on_gap, is_first_start)
+                place = EnumeratorContext(snapshot.found_of(number), outages, on_gap, is_first_start)
                 self._enumerators[number] = source.open_enumerator(place)
         except BaseException:
             self.close()
@@ -93,7 +93,7 @@ class StreamSources:
         return [
             partition_name(number, name)
             for number, enumerator in self._enumerators.items()
-            for name in enumerator.look(now_s)
+            for name in enumerator.discover(now_s)
         ]
 
     def hand_over(self, name: str, send: Callable[[int, Any], None], *, is_remote: bool) -> Any:
@@ -108,7 +108,7 @@ class StreamSources:
 
     def take(self, number: int, worker: int, note: Any) -> bool:
         """Passes a worker's message to the enumerator of source ``number``, and returns its answer."""
-        return self._enumerators[number].take(worker, note)
+        return self._enumerators[number].on_worker_message(worker, note)
 
     def wants_snapshot(self) -> bool:
         return any([source.wants_snapshot() for source in self._enumerators.values()])  # noqa: C419 - all must reset
@@ -120,7 +120,7 @@ class StreamSources:
     def forget(self) -> None:
         """Lets each source release its remaining input after the stream was drained."""
         for number, enumerator in self._enumerators.items():
-            enumerator.forget(_by_source(self.last_cuts)[number])
+            enumerator.on_drained(_by_source(self.last_cuts)[number])
 
     def counters(self) -> dict[str, int]:
         totals: dict[str, int] = {}

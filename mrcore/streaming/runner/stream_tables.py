@@ -47,17 +47,17 @@ class StreamTables:
     def __init__(self, sources: Sequence[TableSource], folder: bytes, stored: tuple[int, ...]) -> None:
         self._sources = sources
         self._folder = folder
-        self._beside: ThreadPool | None = None
+        self._background: ThreadPool | None = None
         self._loading: Future[tuple[int, ...]] | None = None
         self._row_counts: dict[TableSource, int] = {}  # as of each table's last load
-        self._last_version = max([0, *stored, *self._present()])
+        self._last_version = max([0, *stored, *self._versions_on_disk()])
         self.versions = stored or tuple(map(self._load, sources))
         self._due_s = [
             os.stat(table_path(folder, version)).st_mtime + source.refresh_us / 1e6 if source.refresh_us else math.inf
             for source, version in zip(sources, self.versions, strict=False)
         ]
 
-    def _present(self) -> list[int]:
+    def _versions_on_disk(self) -> list[int]:
         """Returns the versions of the table files in the directory."""
         names = list_names(self._folder) if os.path.isdir(self._folder) else []
         return [int(stem) for name in names if (stem := name.partition(b".")[0]).isdigit()]
@@ -75,13 +75,13 @@ class StreamTables:
             sync_file(self._folder)
         return self._last_version
 
-    def look(self) -> bool:
+    def poll_refresh(self) -> bool:
         """Starts to reload the tables that are due. Returns whether :attr:`versions` changed since the last call."""
         if self._loading is None:
             due = [number for number, due_s in enumerate(self._due_s) if due_s <= time.time()]
             if due:
-                self._beside = self._beside or ThreadPool(1, "mrcore-stream-tables")
-                self._loading = self._beside.submit(self._refresh, due)
+                self._background = self._background or ThreadPool(1, "mrcore-stream-tables")
+                self._loading = self._background.submit(self._refresh, due)
             return False
         if not self._loading.done():
             return False
@@ -109,12 +109,12 @@ class StreamTables:
             newest = max(settled)
         elif not self.versions:  # the program has no tables, so all files are obsolete
             newest = math.inf
-        for version in self._present():
+        for version in self._versions_on_disk():
             if version < newest and version not in settled:
                 with contextlib.suppress(FileNotFoundError):
                     os.unlink(table_path(self._folder, version))
 
     def close(self) -> None:
         """Waits for any reload in progress."""
-        if self._beside is not None:
-            self._beside.shutdown()
+        if self._background is not None:
+            self._background.shutdown()

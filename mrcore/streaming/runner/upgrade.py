@@ -28,7 +28,7 @@ from mrcore.errors import CorruptionError, UsageError, UserCodeError, plain_text
 from mrcore.storage.epochs.epoch_records import Epoch, Snapshot, of_source, partition_name, with_source
 from mrcore.streaming.planner.stream_options import as_flags
 from mrcore.streaming.program import Keyed, functions_name
-from mrcore.streaming.runner.state_folder import RUNS, SourceIdentity, StateFolder, read_begun
+from mrcore.streaming.runner.state_folder import RUNS, SourceIdentity, StateFolder, read_stored_identity
 from mrcore.streaming.runner.stored_functions import load_functions
 from mrcore.streaming.runner.upgrade_checks import check_start, columns_of_ends, has_python_windows
 from mrcore.streaming.sinks.output_folder import FolderEnd
@@ -49,7 +49,7 @@ if TYPE_CHECKING:
     Recover = Callable[[StreamPlan, Identity, list[Record], Program], None]
 
 
-def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
+def migrate_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
     """Migrates the state as far as this start requires, and returns the identity that it then stores.
 
     Args:
@@ -60,14 +60,14 @@ def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
     Raises:
         UsageError: the state is incompatible with this start.
     """
-    stored = read_begun(plan.state)
+    stored = read_stored_identity(plan.state)
     if stored is None:
         return wanted
     matches, dropped = check_start(plan, stored, wanted)
     # Step 1: store the format version and the new or respelled inputs.
     current = replace(stored, version=wanted.version, began=stored.began or stored.version)
     current = _with_inputs(current, {number: match.inputs for number, match in matches.items()})
-    final = _upgraded(current, wanted) if plan.settings.upgrade else _kept(plan, stored, current, wanted)
+    final = _upgraded(current, wanted) if plan.settings.upgrade else _without_upgrade(plan, stored, current, wanted)
     if current != stored:
         current_paths = {number: dict(enumerate(paths)) for number, paths in current.paths.items()}
         with StateFolder(plan.state, stored, plan.sync) as state:
@@ -82,7 +82,13 @@ def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
     if epochs and epochs[-1].is_last:
         return current  # it was drained
     if lost := _lost_partitions(plan, records) if skips_gaps else {}:
-        _recover(_expecting(plan, "some of its input is gone"), current, final, without_lost(records, lost), recover)
+        _recover(
+            _allow_replay_difference(plan, "some of its input is gone"),
+            current,
+            final,
+            without_lost(records, lost),
+            recover,
+        )
         name = shown(next(iter(lost.values())).name)
         _note(
             plan, f"{name} is missing: open windows and totals lack its rows between the last checkpoint and the crash"
@@ -106,11 +112,11 @@ def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
         records = _records_for(state.records, current, paths)
         final = _with_inputs(final, {source: list(inputs.values()) for source, inputs in remaining_inputs.items()})
         if plan.settings.upgrade:
-            records = [_for_program(record, current, final, plan.code.renamed, dropped) for record in records]
-            records = [_with_new_rows(plan, record, current.program, final.program) for record in records]
+            records = [_migrate_checkpoint(record, current, final, plan.code.renamed, dropped) for record in records]
+            records = [_migrate_buffered_rows(plan, record, current.program, final.program) for record in records]
             if columns_of_ends(final) != columns_of_ends(current):
                 final = replace(final, columns_since=state.snapshot.epoch)
-            _tell_upgrade(plan, current, final, state.snapshot.epoch, dropped)
+            _report_upgrade(plan, current, final, state.snapshot.epoch, dropped)
         state.replace(final, records)
     return final
 
@@ -182,7 +188,7 @@ def _upgraded(current: Identity, wanted: Identity) -> Identity:
     )
 
 
-def _kept(plan: StreamPlan, stored: Identity, current: Identity, wanted: Identity) -> Identity:
+def _without_upgrade(plan: StreamPlan, stored: Identity, current: Identity, wanted: Identity) -> Identity:
     """Returns the identity for a start without an upgrade: the stored program with the new user functions."""
     schemas = {source.number: source.schema for source in wanted.sources if current.began >= 3}
     pairs = [(source.schema, schemas.get(source.number)) for source in current.sources]
@@ -200,7 +206,7 @@ def _kept(plan: StreamPlan, stored: Identity, current: Identity, wanted: Identit
     return replace(current, program=program, sources=tuple(sources), dropped=())
 
 
-def _for_program(
+def _migrate_checkpoint(
     snapshot: Record, current: Identity, final: Identity, renamed: Mapping[str, str], dropped: Collection[str]
 ) -> Record:
     """Returns a checkpoint adapted to the upgraded program.
@@ -225,7 +231,7 @@ def _for_program(
     return replace(snapshot, partitions=tuple(cuts), runs=tuple(runs), tables=())
 
 
-def _with_new_rows(plan: StreamPlan, snapshot: Record, old: Program, new: Program) -> Record:
+def _migrate_buffered_rows(plan: StreamPlan, snapshot: Record, old: Program, new: Program) -> Record:
     """Returns the checkpoint with the rows buffered for each ``process()`` converted to its new columns."""
     assert isinstance(snapshot, Snapshot)
     runs = list(snapshot.runs)
@@ -260,7 +266,7 @@ def _note(plan: StreamPlan, text: str) -> None:
     note(f"{shown(plan.state)}: {as_flags(text) if plan.is_command else text}")
 
 
-def _tell_upgrade(plan: StreamPlan, current: Identity, final: Identity, epoch: int, dropped: Collection[str]) -> None:
+def _report_upgrade(plan: StreamPlan, current: Identity, final: Identity, epoch: int, dropped: Collection[str]) -> None:
     """Prints the changes made by an upgrade: the program, dropped state and output columns."""
     state = shown(plan.state)
     if final.program != current.program:
@@ -272,7 +278,7 @@ def _tell_upgrade(plan: StreamPlan, current: Identity, final: Identity, epoch: i
         note(f"{state}: later epochs have different columns: {column_change}. Read them separately from earlier ones")
 
 
-def _expecting(plan: StreamPlan, cause: str) -> StreamPlan:
+def _allow_replay_difference(plan: StreamPlan, cause: str) -> StreamPlan:
     """Returns a plan whose replay may differ from the journal because of ``cause``.
 
     ``on_partial="fail"`` becomes ``"resend"``: the option that allowed this replay also accepts repeated rows.
@@ -302,7 +308,12 @@ def _recover(
     )
     plan = plan._replace(workers=1, ends=tuple(ends), code=plan.code._replace(sources=sources), options=options)
     if has_python_windows(program):
-        recover(_expecting(plan, "mrcore 0.9.0 wrote these windows in another order"), current, records, final.program)
+        recover(
+            _allow_replay_difference(plan, "mrcore 0.9.0 wrote these windows in another order"),
+            current,
+            records,
+            final.program,
+        )
         return
     new_program = _with_grace_of(final.program, program)
     is_unchanged = new_program == program and calls_of(final.steps) == calls_of(current.steps)
@@ -324,7 +335,7 @@ def _recover(
             "cannot be replayed: start the old program once more, stop it, and then upgrade"
         )
     else:
-        plan = _expecting(plan, "the upgraded program was used for the replay")
+        plan = _allow_replay_difference(plan, "the upgraded program was used for the replay")
         recover(plan, current, [replace(record, tables=()) for record in records], new_program)
     _note(plan, "the old program could not be replayed, so the new one rebuilt the state from the last checkpoint")
 

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.runner.run import StreamPlan
     from mrcore.streaming.runner.state_folder import Identity
 
-_ANEW = "use a new state and output"
+_START_OVER_REMEDY = "use a new state and output"
 
 
 def check_start(plan: StreamPlan, stored: Identity, wanted: Identity) -> tuple[dict[int, Match], list[str]]:
@@ -38,7 +38,11 @@ def check_start(plan: StreamPlan, stored: Identity, wanted: Identity) -> tuple[d
         UsageError: the start is refused.
     """
     if stored.format != wanted.format or stored.version not in READABLE:
-        raise _refusal(plan, f"its version is {stored.version}", f"use the release of mrcore that wrote it, or {_ANEW}")
+        raise _refusal(
+            plan,
+            f"its version is {stored.version}",
+            f"use the release of mrcore that wrote it, or {_START_OVER_REMEDY}",
+        )
     if not _has_same_ends(plan, stored, wanted):
         raise _refusal(plan, f"its output: {stored.output} -> {wanted.output}")
     matches = {number: _match(plan, stored, wanted, number) for number in stored.places}
@@ -50,9 +54,11 @@ def check_start(plan: StreamPlan, stored: Identity, wanted: Identity) -> tuple[d
         steps = [f"its transformations: {changed}"] if changed else []
         if problems := [*_changed_files(stored.program, wanted.program), *_changed_views(plan, stored, wanted)]:
             raise _refusal(
-                plan, "; ".join(steps + problems), f"the state is incompatible with this: {_ANEW}, or revert the change"
+                plan,
+                "; ".join(steps + problems),
+                f"the state is incompatible with this: {_START_OVER_REMEDY}, or revert the change",
             )
-        incompatible = _unfit_states(plan, stored, wanted)
+        incompatible = _incompatible_states(plan, stored, wanted)
         dropped = _dropped(plan, stored, incompatible)
         if not_dropped := {name: reason for name, reason in incompatible.items() if name not in dropped}:
             problems = [f"operator {name!r}: {reason}" for name, reason in not_dropped.items()]
@@ -60,7 +66,7 @@ def check_start(plan: StreamPlan, stored: Identity, wanted: Identity) -> tuple[d
             raise _refusal(
                 plan,
                 "; ".join(steps + problems),
-                f"the state is incompatible with this: {_ANEW}, revert the change, or {drop}",
+                f"the state is incompatible with this: {_START_OVER_REMEDY}, revert the change, or {drop}",
             )
     removed_paths = [shown(match.inputs[number].path) for match in matches.values() for number in match.removed]
     if not plan.settings.upgrade and (changed or removed_paths):
@@ -71,11 +77,15 @@ def check_start(plan: StreamPlan, stored: Identity, wanted: Identity) -> tuple[d
         ]
         inputs = f"its inputs: {', '.join(removed_paths)} -> {', '.join(added) or 'nothing'}"
         change = f"its transformations: {changed}" if changed else inputs
-        raise _refusal(plan, change, f"revert the change, {_ANEW}, or keep offsets, state and output with upgrade=True")
+        raise _refusal(
+            plan,
+            change,
+            f"revert the change, {_START_OVER_REMEDY}, or keep offsets, state and output with upgrade=True",
+        )
     return matches, dropped
 
 
-def _refusal(plan: StreamPlan, change: str, remedy: str = f"{_ANEW}, or revert the change") -> UsageError:
+def _refusal(plan: StreamPlan, change: str, remedy: str = f"{_START_OVER_REMEDY}, or revert the change") -> UsageError:
     """Returns the error for a restart that does not match the stored stream."""
     return UsageError(f"state belongs to a different stream: {shown(plan.state)}: {change}: {remedy}")
 
@@ -104,7 +114,7 @@ def _match(plan: StreamPlan, stored: Identity, wanted: Identity, number: int) ->
     for path in [match.inputs[index].path for index in match.removed]:
         if (file := shared_file(path, remaining_paths)) is not None:
             problem = f"its input {shown(path)} is missing, but another input also matches {shown(file)}"
-            raise _refusal(plan, problem, f"keep both inputs, so that no file is read twice, or {_ANEW}")
+            raise _refusal(plan, problem, f"keep both inputs, so that no file is read twice, or {_START_OVER_REMEDY}")
     return match
 
 
@@ -182,7 +192,7 @@ def has_python_windows(program: Program) -> bool:
     )
 
 
-def _unfit_states(plan: StreamPlan, stored: Identity, wanted: Identity) -> dict[str, str]:
+def _incompatible_states(plan: StreamPlan, stored: Identity, wanted: Identity) -> dict[str, str]:
     """Returns the reason for each operator state that the new program cannot resume, by stored operator name."""
     old = describe_states(stored.program)
     new = describe_states(wanted.program)

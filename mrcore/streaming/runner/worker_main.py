@@ -22,9 +22,9 @@ from mrcore.streaming.runner.worker_messages import (
     Answer,
     Begin,
     Failed,
-    Given,
-    Sent,
-    Told,
+    PartitionAssignment,
+    FromEnumerator,
+    ToEnumerator,
     decode_message,
     encode_message,
 )
@@ -42,13 +42,13 @@ WAIT_MS = 100
 """How long to wait for input if the OS reports file growth."""
 STALE_S = 0.2
 """If the last read is older than this, the process was suspended, and new rows may have arrived."""
-TELL_S = 0.25
+TIME_REPORT_INTERVAL_S = 0.25
 """The interval at which a worker sends its stopwatch measurements."""
 WORKERS_MAX = 64
 """The maximum number of workers. Each needs a descriptor, and the OS passes at most 253 in one message."""
 
 
-class Gone(Exception):
+class CoordinatorExited(Exception):
     """The coordinator has closed the connection."""
 
 
@@ -84,7 +84,7 @@ class Link:
         self._inbox.remove(answer)
         return answer.value
 
-    def has_come(self, wait_ms: int, watched: Sequence[int]) -> bool:
+    def wait_for_message(self, wait_ms: int, watched: Sequence[int]) -> bool:
         """Waits up to ``wait_ms`` for a message or a readable ``watched`` fd. Returns whether a message arrived."""
         if self._inbox:
             return True
@@ -94,14 +94,14 @@ class Link:
         return any(fd == self._peer.fileno() for fd, _ in poll.poll(wait_ms))
 
     def check_coordinator(self) -> None:
-        """Raises :class:`Gone` if the coordinator has ended."""
+        """Raises :class:`CoordinatorExited` if the coordinator has ended."""
         if select.select([self._peer], [], [], 0)[0]:
             self._receive()
 
     def _receive(self) -> None:
         data, fds = receive_with_descriptors(self._peer, 1 << 18, WORKERS_MAX)
         if not data:
-            raise Gone
+            raise CoordinatorExited
         self.fds += fds
         self._inbox.extend(map(decode_message, self._frames.feed(data)))
 
@@ -113,15 +113,15 @@ class Process:
         self._link = link
         begin: Begin = link.take()
         settings = begin.settings
-        sources = _loaded(begin.sources, begin) if isinstance(begin.sources, bytes) else begin.sources
+        sources = _load_user_objects(begin.sources, begin) if isinstance(begin.sources, bytes) else begin.sources
         self._sources = WorkerSources(
-            begin.program, sources, settings.memory, self._tell, link.check_coordinator, is_remote=True
+            begin.program, sources, settings.memory, self._send_to_enumerator, link.check_coordinator, is_remote=True
         )
         exchange = Exchange(link.fds, settings.number, settings.state)
         self._watch = Stopwatch()
-        self._told = Spent()
-        self._told_s = 0.0
-        functions = _loaded(begin.functions, begin) if begin.functions else {}
+        self._reported_totals = Spent()
+        self._last_report_s = 0.0
+        functions = _load_user_objects(begin.functions, begin) if begin.functions else {}
         self.code = RunningCode(functions)
         self._worker = StreamWorker(begin.program, functions, settings, exchange, self._sources.open, self._watch)
         self._may_read = False
@@ -131,27 +131,29 @@ class Process:
         """Handles messages and reads input until the coordinator exits."""
         wait_ms = 0
         while True:
-            while self._is_to_hear(wait_ms):
+            while self._should_handle_message(wait_ms):
                 self._handle(self._link.take())
                 wait_ms = 0
             wait_ms = self._read()
 
-    def _is_to_hear(self, wait_ms: int) -> bool:
+    def _should_handle_message(self, wait_ms: int) -> bool:
         """Returns whether to handle a message before the next read, waiting up to ``wait_ms`` for one."""
         if self._may_read:
-            self._watch.turn(IDLE if wait_ms else SOURCE)
+            self._watch.switch_to(IDLE if wait_ms else SOURCE)
         else:
-            self._watch.turn(BLOCKED)
-        if time.monotonic() - self._told_s >= TELL_S:
-            self._tell_spent()
-        return not self._may_read or self._link.has_come(wait_ms, self._sources.descriptors() if wait_ms else ())
+            self._watch.switch_to(BLOCKED)
+        if time.monotonic() - self._last_report_s >= TIME_REPORT_INTERVAL_S:
+            self._send_time_report()
+        return not self._may_read or self._link.wait_for_message(
+            wait_ms, self._sources.descriptors() if wait_ms else ()
+        )
 
-    def _tell_spent(self) -> None:
+    def _send_time_report(self) -> None:
         """Sends the coordinator the stopwatch measurements since the previous report."""
-        before = self._told
-        self._told = self._watch.read()
-        self._told_s = time.monotonic()
-        self._link.send(self._told.plus(before, -1))
+        before = self._reported_totals
+        self._reported_totals = self._watch.read()
+        self._last_report_s = time.monotonic()
+        self._link.send(self._reported_totals.plus(before, -1))
 
     def _read(self) -> int:
         """Reads some input, continues any checkpoint in progress, and reports both to the coordinator.
@@ -165,7 +167,7 @@ class Process:
         if report.silence_us:
             self._sources.rest()
         self._link.send(report)
-        if (sealed := self._worker.write_on()) is not None:
+        if (sealed := self._worker.continue_checkpoint()) is not None:
             self._link.send(sealed)
         if self._worker.is_writing:
             return 0
@@ -175,18 +177,18 @@ class Process:
 
     def _handle(self, message: Any) -> None:
         match message:
-            case Given(assign, handle):
+            case PartitionAssignment(assign, handle):
                 self._sources.handles[assign.cut.name] = handle
                 self._worker.handle(assign)
-            case Sent(source, sent):
-                self._sources.openers[source].hear(sent)
+            case FromEnumerator(source, sent):
+                self._sources.openers[source].on_enumerator_message(sent)
             case Read():
                 self._may_read = True
             case Cut(_, _, until):
                 if self._may_read and until is None and time.monotonic() - self._read_s > STALE_S:
                     self._read()  # otherwise partitions with new rows would count as idle
                 self._may_read = False
-                self._tell_spent()  # this epoch may be the last one
+                self._send_time_report()  # this epoch may be the last one
                 self._sources.rest()
                 self._answer(message)
             case _:
@@ -198,36 +200,36 @@ class Process:
         if answer is not None:
             self._link.send(answer)
 
-    def _tell(self, source: int, note: Any, asks: bool) -> bool:
+    def _send_to_enumerator(self, source: int, note: Any, asks: bool) -> bool:
         """Sends a message to a source's enumerator. Returns its answer if ``asks`` is set, and otherwise True."""
         if asks:
-            return self._link.ask(Told(source, note, True))
-        self._link.send(Told(source, note, False))
+            return self._link.ask(ToEnumerator(source, note, True))
+        self._link.send(ToEnumerator(source, note, False))
         return True
 
 
-def _loaded(dumped: bytes, begin: Begin) -> Any:
+def _load_user_objects(dumped: bytes, begin: Begin) -> Any:
     """Unpickles user objects, after making the user's modules and script classes importable."""
-    from mrcore.engine.udf.module_files import find_modules
+    from mrcore.engine.udf.module_files import set_module_path
     from mrcore.engine.udf.pickling import load_program
-    from mrcore.engine.udf.user_main import stand_in
+    from mrcore.engine.udf.user_main import install_worker_main
 
-    stand_in(begin.script_classes)
-    find_modules(begin.places)
+    install_worker_main(begin.script_classes)
+    set_module_path(begin.places)
     return load_program(dumped)
 
 
 def serve(control: socket.socket) -> None:
     """Runs a worker for the coordinator on ``control`` until the coordinator exits, and reports any failure."""
     link = Link(control)
-    with contextlib.suppress(Gone, BrokenPipeError, ConnectionResetError):
+    with contextlib.suppress(CoordinatorExited, BrokenPipeError, ConnectionResetError):
         try:
             process = Process(link)
             with process.code.running():
                 process.serve()
         except MrcoreError as error:
             link.send(Failed(class_name(error), str(error), getattr(error, "user_traceback", "")))
-        except (Gone, ConnectionError):
+        except (CoordinatorExited, ConnectionError):
             raise
         except Exception as error:
             traceback.print_exc()

@@ -29,7 +29,7 @@ class Begin(NamedTuple):
     Attributes:
         sources: the sources by number. If they may contain user code, they are pickled like ``functions``.
         functions: the result of :func:`mrcore.engine.udf.pickling.dump_program`; empty if there are none.
-        places: the locations of the user's modules; see :func:`mrcore.engine.udf.module_files.find_modules`.
+        places: the locations of the user's modules; see :func:`mrcore.engine.udf.module_files.set_module_path`.
         script_classes: see :func:`mrcore.engine.udf.by_value.dump_script_classes`.
     """
 
@@ -41,14 +41,14 @@ class Begin(NamedTuple):
     script_classes: dict[str, bytes] | None = None
 
 
-class Given(NamedTuple):
+class PartitionAssignment(NamedTuple):
     """Assigns a partition to a worker, with the handle to open it; see :mod:`mrcore.connectors.partitions`."""
 
     assign: Assign
     handle: Any
 
 
-class Sent(NamedTuple):
+class FromEnumerator(NamedTuple):
     """A message from a source's enumerator to a worker."""
 
     source: int
@@ -56,7 +56,7 @@ class Sent(NamedTuple):
 
 
 class Answer(NamedTuple):
-    """The reply to a :class:`Told` message that has ``asks`` set."""
+    """The reply to a :class:`ToEnumerator` message that has ``asks`` set."""
 
     value: bool
 
@@ -64,7 +64,7 @@ class Answer(NamedTuple):
 # ---- from a worker ----------------------------------------------------------------------------------
 
 
-class Told(NamedTuple):
+class ToEnumerator(NamedTuple):
     """A message from a worker to a source's enumerator. ``asks`` is whether the worker waits for a reply."""
 
     source: int

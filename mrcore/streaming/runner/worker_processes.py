@@ -18,13 +18,13 @@ from mrcore.streaming.runner.worker_messages import (
     Answer,
     Begin,
     Failed,
-    Given,
-    Sent,
-    Told,
+    PartitionAssignment,
+    FromEnumerator,
+    ToEnumerator,
     decode_message,
     encode_message,
 )
-from mrcore.streaming.worker.exchange import Laid, merges_of, open_files
+from mrcore.streaming.worker.exchange import ExchangeWritten, merges_of, open_files
 from mrcore.streaming.worker.stopwatch import Spent
 from mrcore.wire.frames import FrameDecoder
 
@@ -56,7 +56,7 @@ class _Worker:
         self, process: WorkerProcess, begin: Begin, files: list[int], watch: Callable[[int, int], None]
     ) -> None:
         self.process = process
-        self.heard_count = 0
+        self.received_count = 0
         self.last_action: Action | None = None  # None once it has replied and waits for the other workers
         frame = encode_message(begin)
         sent = 0
@@ -103,12 +103,12 @@ class WorkerProcesses:
         functions: Functions,
     ) -> None:
         self._sources = sources
-        self._hear_spent = hear_spent
+        self._on_time_report = hear_spent
         self._poll = select.poll()
         self._ready = dict[int, int]()
         self._workers = list[_Worker]()
-        self._laid = dict[int, Laid]()
-        code_fields = _to_send(dict(sources.sources), functions)
+        self._exchange_reports = dict[int, ExchangeWritten]()
+        code_fields = _serialize_user_code(dict(sources.sources), functions)
         files = open_files(settings[0].state, len(settings))
         try:
             for worker_settings in settings:
@@ -131,14 +131,14 @@ class WorkerProcesses:
                 self._poll.unregister(fd)
 
     def perform(self, action: Action) -> None:
-        """Sends an action to its worker. The reply is returned later by :meth:`hear`."""
+        """Sends an action to its worker. The reply is returned later by :meth:`poll_events`."""
         worker = self._workers[action.worker]
         worker.last_action = action
         if isinstance(action, Assign):
             handle = self._sources.hand_over(
-                action.cut.name, lambda source, message: worker.send(Sent(source, message)), is_remote=True
+                action.cut.name, lambda source, message: worker.send(FromEnumerator(source, message)), is_remote=True
             )
-            worker.send(Given(action, handle))
+            worker.send(PartitionAssignment(action, handle))
         else:
             worker.send(action)
 
@@ -148,7 +148,7 @@ class WorkerProcesses:
             self._poll.register(fd, select.POLLIN)
         self._ready = dict(self._poll.poll(1 + int(1000 * patience_s)))
 
-    def hear(self) -> list[Event]:
+    def poll_events(self) -> list[Event]:
         """Returns the events that the workers have sent.
 
         Raises:
@@ -158,51 +158,51 @@ class WorkerProcesses:
         for number, worker in enumerate(self._workers):
             mask = self._ready.get(worker.link.fd, 0)
             if mask & select.POLLOUT:
-                worker.link.go_on()
+                worker.link.on_writable()
             if not mask & ~select.POLLOUT:
                 continue
             messages = worker.receive()
             if messages is None:
                 return [*events, Lost(number)]  # all workers will be restarted
             for message in messages:
-                events += self._take(number, message)
+                events += self._handle_message(number, message)
         self._ready = {}
         return events
 
-    def _take(self, number: int, message: Any) -> list[Event]:
+    def _handle_message(self, number: int, message: Any) -> list[Event]:
         """Handles a message from worker ``number``, and returns the events for the ledger."""
         worker = self._workers[number]
-        worker.heard_count += 1
-        if isinstance(message, Sealed if isinstance(worker.last_action, Seal) else (CutDone, Laid, Staged)):
+        worker.received_count += 1
+        if isinstance(message, Sealed if isinstance(worker.last_action, Seal) else (CutDone, ExchangeWritten, Staged)):
             worker.last_action = None
         if isinstance(message, Failed):
             raise message.error()
-        if isinstance(message, Laid):
+        if isinstance(message, ExchangeWritten):
             self._merge(message)
             return []
         if isinstance(message, Spent):
-            self._hear_spent(number, message)
+            self._on_time_report(number, message)
             return []
-        if not isinstance(message, Told):
+        if not isinstance(message, ToEnumerator):
             return [message]
         answer = self._sources.take(message.source, number, message.note)
         if message.asks:
             worker.send(Answer(answer))
         return []
 
-    def _merge(self, report: Laid) -> None:
+    def _merge(self, report: ExchangeWritten) -> None:
         """Records that a worker has written its exchange data. Once all have, tells them to merge it into rows."""
-        self._laid[report.worker] = report
-        if len(self._laid) == len(self._workers):
-            reports = [self._laid[number] for number in range(len(self._workers))]
-            self._laid = {}
+        self._exchange_reports[report.worker] = report
+        if len(self._exchange_reports) == len(self._workers):
+            reports = [self._exchange_reports[number] for number in range(len(self._workers))]
+            self._exchange_reports = {}
             for merge in merges_of(reports, len(self._workers)):
                 self.perform(merge)
 
     def awaited(self) -> list[tuple[int, int, int]]:
         """Returns (worker number, process ID, messages received) for each worker whose reply is outstanding."""
         workers = enumerate(self._workers)
-        return [(number, worker.process.pid, worker.heard_count) for number, worker in workers if worker.last_action]
+        return [(number, worker.process.pid, worker.received_count) for number, worker in workers if worker.last_action]
 
     def close(self) -> None:
         """Kills all worker processes and waits for them to exit."""
@@ -213,7 +213,7 @@ class WorkerProcesses:
         self._workers = []
 
 
-def _to_send(
+def _serialize_user_code(
     sources: dict[int, ReadSource], functions: Functions
 ) -> tuple[dict[int, ReadSource] | bytes, bytes, tuple[bytes, ...], dict[str, bytes]]:
     """Returns the ``sources``, ``functions``, ``places`` and ``script_classes`` fields of a ``Begin`` message.

@@ -21,7 +21,7 @@ class CatchingUp:
 
     def __init__(self, workers: int) -> None:
         self._is_silent = [False] * workers
-        self._has_looked = False
+        self._has_scanned_sources = False
         self.has_asked = False
 
     def note(self, event: Event) -> None:
@@ -29,9 +29,9 @@ class CatchingUp:
         if isinstance(event, Reported | CutDone):
             self._is_silent[event.worker] = event.silence_us > 0
         elif isinstance(event, Found | Lost):
-            self._has_looked = isinstance(event, Found)
+            self._has_scanned_sources = isinstance(event, Found)
 
     @property
     def is_at_end(self) -> bool:
         """Whether the sources were scanned and every worker last reported having no input."""
-        return self._has_looked and all(self._is_silent)
+        return self._has_scanned_sources and all(self._is_silent)

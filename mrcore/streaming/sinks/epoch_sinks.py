@@ -61,7 +61,7 @@ class EpochSink(Protocol):
     def retract(self, epoch: int) -> None:
         """Retracts the epochs after ``epoch``, which the journal lost in a power failure."""
 
-    def keep(self, epoch: int) -> tuple[str, ...]:
+    def save_checkpoint(self, epoch: int) -> tuple[str, ...]:
         """Saves the state that the sink needs to resume after ``epoch``.
 
         Returns:
@@ -74,11 +74,11 @@ class EpochSink(Protocol):
     def finish(self) -> None:
         """Marks the output as complete: no more epochs will follow."""
 
-    def leave(self) -> None:
+    def close(self) -> None:
         """Releases all resources, and removes unpublished files."""
 
 
-class SinkPlace(NamedTuple):
+class EpochSinkContext(NamedTuple):
     """The information about its stream that a sink is opened with.
 
     Attributes:
@@ -86,14 +86,14 @@ class SinkPlace(NamedTuple):
         number: the sink's index.
         state: the state directory.
         runs: its subdirectory for checkpoint files.
-        kept: the names that :meth:`EpochSink.keep` returned for the last checkpoint, for all sinks.
+        kept: the names that :meth:`EpochSink.save_checkpoint` returned for the last checkpoint, for all sinks.
         epoch: the epoch of that checkpoint; 0 if there is none yet.
         published: the last epoch that had rows for this sink, or else the checkpoint's epoch.
         files: the format of the staged files.
         memory: the sink's memory budget in bytes.
         sync: see :class:`mrcore.dataflow.streams.StreamOptions`.
         settled: returns the epoch up to which nothing is published again, even after a crash.
-        do_beside: runs a function on the state's background thread, before the next journal compaction.
+        run_in_background: runs a function on the state's background thread, before the next journal compaction.
         added: the program, if the sink also receives each epoch's partial aggregates per key.
         columns_since: epochs up to this one have different columns from ``files``.
         outages: retries calls to a server.
@@ -140,7 +140,7 @@ class StreamEnd(Protocol):
     @property
     def paths(self) -> tuple[str, ...]: ...
 
-    def open(self, place: SinkPlace) -> EpochSink:
+    def open(self, place: EpochSinkContext) -> EpochSink:
         """Opens the sink and returns it."""
 
 
@@ -151,7 +151,7 @@ class EpochSinks:
         ends: the sinks to open.
         state: the stream's state directory.
         memory: each sink's memory budget in bytes.
-        sync, outages, refusals, on_partial: see :class:`SinkPlace`.
+        sync, outages, refusals, on_partial: see :class:`EpochSinkContext`.
 
     Raises:
         UsageError: the stream was drained.
@@ -187,7 +187,7 @@ class EpochSinks:
                 ]
                 journalled = tuple([(epoch, outputs) for epoch, outputs in sink_outputs if outputs])
                 published = [epoch for epoch, _ in journalled]
-                context = SinkPlace(
+                context = EpochSinkContext(
                     state.id,
                     number,
                     state.path,
@@ -199,7 +199,7 @@ class EpochSinks:
                     memory,
                     sync,
                     lambda: state.settled,
-                    state.do_beside,
+                    state.run_in_background,
                     state.program if number in state.program.sink_of(number).output.added else None,
                     state.identity.columns_since,
                     outages,
@@ -214,10 +214,10 @@ class EpochSinks:
                 name = shown(ends[0].name)
                 raise UsageError(f"the stream was drained and cannot restart: {name}: use a new state and output")
         except BaseException:
-            self.leave()
+            self.close()
             raise
 
-    def _open(self, end: StreamEnd, place: SinkPlace) -> None:
+    def _open(self, end: StreamEnd, place: EpochSinkContext) -> None:
         self._sinks.append(self._outages.watched(end.name, "open", lambda: end.open(place)))
         self._groups.append(end.sink.commit_group if hasattr(end, "sink") else "")
 
@@ -310,9 +310,9 @@ class EpochSinks:
         for sink in self._sinks:
             sink.retract(epoch)
 
-    def keep(self, epoch: int) -> tuple[str, ...]:
+    def save_checkpoint(self, epoch: int) -> tuple[str, ...]:
         """Saves each sink's state for the checkpoint of ``epoch``, and returns the file names."""
-        return tuple([name for sink in self._sinks for name in sink.keep(epoch)])
+        return tuple([name for sink in self._sinks for name in sink.save_checkpoint(epoch)])
 
     def sync(self) -> None:
         for sink in self._sinks:
@@ -322,12 +322,12 @@ class EpochSinks:
         for sink in self._sinks:
             sink.finish()
 
-    def leave(self) -> None:
+    def close(self) -> None:
         if self._thread is None:
-            self._leave()
+            self._close_sinks()
         else:
-            self._thread.close(self._leave)
+            self._thread.close(self._close_sinks)
 
-    def _leave(self) -> None:
+    def _close_sinks(self) -> None:
         for sink, name in zip(self._sinks, self._names, strict=False):  # not all may have opened
-            self._outages.watched(name, "close", sink.leave)
+            self._outages.watched(name, "close", sink.close)

@@ -33,7 +33,7 @@ from mrcore.connectors.sink_connection import SinkConnection
 from mrcore.connectors.sinks import SinkContext, SinkCursor
 from mrcore.errors import CorruptionError, Unavailable, UsageError, shown
 from mrcore.storage.filesystem.small_files import read_own_file, replace_file
-from mrcore.streaming.sinks.noted_epoch import NotedSink
+from mrcore.streaming.sinks.noted_epoch import AtLeastOnceSink
 from mrcore.streaming.sinks.part_merge import merge_lazily
 from mrcore.streaming.sinks.unfinished_epoch import UnfinishedEpoch
 
@@ -44,20 +44,20 @@ if TYPE_CHECKING:
     from mrcore.connectors.sinks import StreamSink
     from mrcore.formats.row_form import Column
     from mrcore.storage.epochs.epoch_records import Output
-    from mrcore.streaming.sinks.epoch_sinks import SinkPlace
+    from mrcore.streaming.sinks.epoch_sinks import EpochSinkContext
 
-NOTHING = SinkCursor(0, "")
+EMPTY_CURSOR = SinkCursor(0, "")
 REFRESH_RETRY_S = 10.0
 PREPARED_ROWS_MAX = 2 << 20
 """The largest epoch whose row order is computed in advance, which takes one byte of memory per row."""
 _CHECKSUM_DIGITS = 16  # the length of a result of checksum_of()
-_ANEW = "use a new state, which writes all rows again"
+_START_OVER_REMEDY = "use a new state, which writes all rows again"
 
 
 class _Kept(msgspec.Struct, frozen=True):
     """The state of a sink that is stored in a checkpoint."""
 
-    cursor: SinkCursor = NOTHING
+    cursor: SinkCursor = EMPTY_CURSOR
     destination_id: str = ""
 
 
@@ -88,7 +88,7 @@ class ExternalEnd(NamedTuple):
         """Whether the order of rows is observable in the sink. In an append to a table, it is not."""
         return not getattr(self.sink, "ignores_order", False)
 
-    def open(self, place: SinkPlace) -> ExternalSink:
+    def open(self, place: EpochSinkContext) -> ExternalSink:
         return ExternalSink(self, place)
 
 
@@ -99,7 +99,7 @@ def checksum_of(outputs: Sequence[Output]) -> str:
     )
 
 
-class ExternalSink(NotedSink):
+class ExternalSink(AtLeastOnceSink):
     """Commits to an external sink each epoch that it does not have yet, according to its cursor.
 
     Raises:
@@ -107,9 +107,9 @@ class ExternalSink(NotedSink):
         Unavailable: the sink is unreachable at the first start, or while the stream is stopping.
     """
 
-    def __init__(self, end: ExternalEnd, place: SinkPlace) -> None:
+    def __init__(self, end: ExternalEnd, place: EpochSinkContext) -> None:
         self._sink = end.sink
-        self._place = place
+        self._context = place
         self._kind = end.sink.cursor_kind
         self._unfinished = UnfinishedEpoch(place)
         self._unfinished.save()
@@ -118,16 +118,16 @@ class ExternalSink(NotedSink):
         self.is_finished = os.path.exists(self._finished_path) if end.is_external else None
         outages = place.outages or Outages()
         self._outages = outages
-        checkpoint = self._read_kept()
+        checkpoint = self._read_checkpoint()
         self._checkpointed = checkpoint.cursor
         self._destination_id = checkpoint.destination_id
         # The checksums of the non-empty epochs after the checkpoint, in epoch order
         self._checksums = {epoch: checksum_of(outputs) for epoch, outputs in place.journalled}
         self._prepared: dict[tuple[Output, ...], list[StagedFile]] = {}
-        self._cursor = NOTHING  # as of the sink's last reply
+        self._cursor = EMPTY_CURSOR  # as of the sink's last reply
         self._stored_s = -math.inf  # renew at once: an existing cursor may be about to expire
         self._lock = threading.Lock()
-        self._has_left = threading.Event()
+        self._is_closed = threading.Event()
         self._refresher: threading.Thread | None = None
         self._refresh_error: BaseException | None = None
         self._columns = place.files.columns or end.columns
@@ -139,7 +139,7 @@ class ExternalSink(NotedSink):
             outages.retry(end.name, self._open, FIRST_CONTACT_S if place.is_first_start else math.inf)
         except BaseException:
             self._connection.abandon()
-            super().leave()
+            super().close()
             raise
         self._attempted = 0
         assert place.refusals is not None
@@ -152,14 +152,14 @@ class ExternalSink(NotedSink):
     def prepare(self, outputs: Sequence[Output]) -> None:
         """Merges the sort keys of the next epoch while another thread publishes the previous epoch."""
         if sum([output.rows for output in outputs]) <= PREPARED_ROWS_MAX:
-            files = merge_lazily(self.staged, outputs, self._place.files, merges_keys=True)
+            files = merge_lazily(self.staged, outputs, self._context.files, merges_keys=True)
             self._prepared = {tuple(outputs): files}
 
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
         """Commits the rows unless the sink has them, and writes dead letters for the rows that it refused."""
-        self._refusals.count_rows(self._place.number, epoch, sum([output.rows for output in outputs]))
+        self._refusals.count_rows(self._context.number, epoch, sum([output.rows for output in outputs]))
         super().publish(epoch, outputs, watermark)
-        self._refusals.settle(self._place.number)
+        self._refusals.settle(self._context.number)
 
     def _is_due(self, epoch: int) -> bool:
         """Returns whether the sink lacks some or all rows of an epoch."""
@@ -170,7 +170,7 @@ class ExternalSink(NotedSink):
 
         A partly committed epoch is completed from its original files, if possible.
         """
-        self._refusals.count_rows(self._place.number, epoch, sum([output.rows for output in journalled]))
+        self._refusals.count_rows(self._context.number, epoch, sum([output.rows for output in journalled]))
         with self._lock:
             if not self._is_due(epoch):
                 return None
@@ -206,7 +206,7 @@ class ExternalSink(NotedSink):
             f"skips the first {stored.rows:,} rows of the replayed epoch, which is exact if only values differ, but "
             "loses or repeats rows if the number or order of the rows differs"
         )
-        choice = self._place.on_partial
+        choice = self._context.on_partial
         if choice == "fail":
             raise UsageError(f"{problem}: to continue, on_partial='resend' {resend}; on_partial='resume' {resume}")
         note(f"{problem}: the stream {resend if choice == 'resend' else resume}")
@@ -214,7 +214,7 @@ class ExternalSink(NotedSink):
 
     def _commit(self, epoch: int, outputs: Sequence[Output]) -> None:
         checksum = self._cursor_checksum(epoch, outputs)
-        files = self._prepared.pop(tuple(outputs), None) or merge_lazily(self.staged, outputs, self._place.files)
+        files = self._prepared.pop(tuple(outputs), None) or merge_lazily(self.staged, outputs, self._context.files)
         with self._lock:
             self._raise_refresh_error()
             if self._kind != "none":
@@ -229,12 +229,12 @@ class ExternalSink(NotedSink):
         start = self._first_row(epoch, checksum)
         if start and stored.checksum != checksum and start >= sum([file.rows for file in files]):
             return  # no replayed row is left, so the next epoch moves the cursor
-        staged = self._place.files
+        staged = self._context.files
         form = staged.form if staged.table is None else staged.table.form
         rows = EpochRows(files, form, self._columns, checksum, start)
         if self._is_due(epoch):
             self._attempted = epoch
-            with self._refusals.log(self._place.number, epoch).attempt(rows):
+            with self._refusals.log(self._context.number, epoch).attempt(rows):
                 self._connection.call(f"epoch {epoch}", lambda: self._sink.commit(epoch, stored.epoch, rows))
             self._stored_s = time.monotonic()
         self._cursor = SinkCursor(epoch, rows.checksum)
@@ -248,44 +248,44 @@ class ExternalSink(NotedSink):
             return
         if cursor is None and self._kind == "expiring":
             cursor = self._replace_expired()
-        self._check(cursor or NOTHING)
-        self._cursor = cursor or NOTHING
+        self._check_cursor(cursor or EMPTY_CURSOR)
+        self._cursor = cursor or EMPTY_CURSOR
 
     def _check_destination(self) -> None:
         """Raises UsageError if the destination was recreated: it has the same name but a different ID."""
         current_id = self._sink.destination_id
         if not current_id or current_id == self._destination_id:
             return
-        path = os.path.join(self._place.state, b"destination-%d" % self._place.number)
+        path = os.path.join(self._context.state, b"destination-%d" % self._context.number)
         stored_id = (read_own_file(path) or b"").decode(errors="replace").strip() or self._destination_id
         if stored_id and stored_id != current_id:
             raise UsageError(
                 f"the destination was deleted and created again: {shown(self._sink.name)} has the ID "
-                f"{shown(current_id)}, but the stream has written to {shown(stored_id)}: {_ANEW}; or, to continue "
+                f"{shown(current_id)}, but the stream has written to {shown(stored_id)}: {_START_OVER_REMEDY}; or, to continue "
                 f"without the earlier rows, write the new ID into {shown(path)}"
             )
         if not stored_id:
             replace_file(path, current_id.encode())
         self._destination_id = current_id
 
-    def _check(self, cursor: SinkCursor) -> None:
+    def _check_cursor(self, cursor: SinkCursor) -> None:
         """Raises UsageError if the sink's cursor is ahead of the state, too old, or has another checksum."""
         checkpointed = self._checkpointed
         checksums = {checkpointed.epoch: checkpointed.checksum} | self._checksums
         sink_has = f"{shown(self._sink.name)} has " + (f"epoch {cursor.epoch}" if cursor.epoch else "no epoch")
-        state = f"the state {shown(self._place.state)}"
+        state = f"the state {shown(self._context.state)}"
         if cursor.epoch > max(checksums):
             sent = f"epochs up to {max(checksums)}" if max(checksums) else "no epochs"
             raise UsageError(
                 f"the sink is ahead of the state: {sink_has}, but {state} has sent it {sent}: this is an old copy "
-                f"of the state, or a copy runs elsewhere: use the latest copy, or {_ANEW}"
+                f"of the state, or a copy runs elsewhere: use the latest copy, or {_START_OVER_REMEDY}"
             )
         if cursor.epoch < checkpointed.epoch or (
             cursor.epoch == checkpointed.epoch and cursor.rows not in (None, checkpointed.rows)
         ):
             raise UsageError(
                 f"the sink has lost rows: {sink_has}, but {state} can only repeat the epochs after "
-                f"{checkpointed.epoch}: restore a later backup of the destination; or {_ANEW}; or accept the gap, "
+                f"{checkpointed.epoch}: restore a later backup of the destination; or {_START_OVER_REMEDY}; or accept the gap, "
                 f"and set the cursor of {self._connection.stream_id} to epoch {checkpointed.epoch} and checksum "
                 f"{checkpointed.checksum}"
             )
@@ -297,7 +297,7 @@ class ExternalSink(NotedSink):
             raise UsageError(
                 f"the sink's rows do not match the stream's state: {sink_has} with checksum "
                 f"{shown(cursor.checksum)}, but {state} has {expected}: a stream with a copy of this state has "
-                f"written to the sink: use that copy, or {_ANEW}"
+                f"written to the sink: use that copy, or {_START_OVER_REMEDY}"
             )
         if cursor.epoch < self._cursor.epoch:
             raise UsageError(
@@ -320,7 +320,7 @@ class ExternalSink(NotedSink):
         else:
             last_epoch = self._cursor.epoch
             in_doubt = [self._attempted] if self._is_due(self._attempted) else []
-        path = os.path.join(self._place.state, b"resume-%d" % self._place.number)
+        path = os.path.join(self._context.state, b"resume-%d" % self._context.number)
         answer = (read_own_file(path) or b"").strip()
         if in_doubt and answer.isdigit() and int(answer) in (last_epoch, *in_doubt):
             last_epoch = int(answer)
@@ -345,10 +345,10 @@ class ExternalSink(NotedSink):
         """Renews an expiring cursor while no epoch has rows. Runs in its own thread until the sink is closed."""
         every_s = self._sink.refresh_seconds
         pause_s = 0.0
-        while not self._has_left.wait(pause_s):
+        while not self._is_closed.wait(pause_s):
             with self._lock:
                 try:
-                    if time.monotonic() - self._stored_s >= every_s and not self._has_left.is_set():
+                    if time.monotonic() - self._stored_s >= every_s and not self._is_closed.is_set():
                         if not self._connection.is_open:
                             self._open()
                         self._store(self._cursor)
@@ -372,9 +372,9 @@ class ExternalSink(NotedSink):
         if self._kind == "none":
             self._cursor = SinkCursor(self._last_delivered, "")
 
-    def keep(self, epoch: int) -> tuple[str, ...]:
+    def save_checkpoint(self, epoch: int) -> tuple[str, ...]:
         """Writes the cursor to a file for the checkpoint of ``epoch``, and returns the names of the files written."""
-        self._refusals.keep(self._place.number)
+        self._refusals.save_checkpoint(self._context.number)
         self._raise_refresh_error()
         with self._lock:
             self._checkpointed = self._cursor
@@ -384,36 +384,38 @@ class ExternalSink(NotedSink):
             return ()
         name = f"{epoch:012}{self._suffix}"
         text = msgspec.json.encode(_Kept(self._checkpointed, self._destination_id))
-        replace_file(os.path.join(self._place.runs, name.encode()), text, sync=False)
+        replace_file(os.path.join(self._context.runs, name.encode()), text, sync=False)
         return (name,)
 
     @property
     def _suffix(self) -> str:
-        return f"-cursor-{self._place.number}"
+        return f"-cursor-{self._context.number}"
 
-    def _read_kept(self) -> _Kept:
+    def _read_checkpoint(self) -> _Kept:
         """Returns the cursor and destination ID from the last checkpoint, or empty ones."""
-        for name in self._place.kept:
+        for name in self._context.kept:
             if name.endswith(self._suffix):
-                path = os.path.join(self._place.runs, name.encode())
+                path = os.path.join(self._context.runs, name.encode())
                 try:
                     return msgspec.json.decode(read_own_file(path) or b"", type=_Kept)
                 except msgspec.MsgspecError as error:
-                    raise CorruptionError(f"invalid sink cursor: {shown(path)}: restore it, or {_ANEW}") from error
+                    raise CorruptionError(
+                        f"invalid sink cursor: {shown(path)}: restore it, or {_START_OVER_REMEDY}"
+                    ) from error
         return _Kept()
 
     def finish(self) -> None:
         """Records that the stream was drained, so that a restart is refused instead of appearing to succeed."""
-        self._refusals.settle(self._place.number)
+        self._refusals.settle(self._context.number)
         self._unfinished.discard()
         if self.is_finished is not None:
             replace_file(self._finished_path, b"")
 
-    def leave(self) -> None:
+    def close(self) -> None:
         """Closes the sink, and removes unpublished files."""
-        self._has_left.set()
+        self._is_closed.set()
         if self._refresher is not None:
             self._refresher.join()
         self._connection.abandon()
         self._unfinished.save()
-        super().leave()
+        super().close()

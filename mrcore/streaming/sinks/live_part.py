@@ -17,14 +17,14 @@ import msgspec
 from mrcore.distributed.builds import own_build
 from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, UsageError, shown
 from mrcore.storage.filesystem.files import sync_file, writing
-from mrcore.storage.filesystem.folder_lock import lock_folder, taking_turn
+from mrcore.storage.filesystem.folder_lock import lock_folder, directory_mutex
 from mrcore.storage.filesystem.small_files import replace_file
 from mrcore.storage.outputs.key_file import records_of_part
-from mrcore.streaming.planner.view_forms import added_form, newest_form, refusal_of, steps_of
+from mrcore.streaming.planner.view_forms import added_form, newest_form, inexact_view_reason, steps_digest
 from mrcore.streaming.program import ADDED
 from mrcore.streaming.state.state_file import read_state, write_state
 from mrcore.streaming.view.view_records import pairs_of_epoch, records_of_pairs, records_of_rows
-from mrcore.views.documents import STREAM, Live, StreamNotes, let_readers_look, read_document, write_document
+from mrcore.views.documents import STREAM, Live, StreamNotes, wait_for_reader_caches, read_document, write_document
 from mrcore.views.generations import Generations
 from mrcore.views.kinds import merge
 from mrcore.views.sorting import Sorter
@@ -37,11 +37,11 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-    from mrcore.streaming.sinks.epoch_sinks import SinkPlace
+    from mrcore.streaming.sinks.epoch_sinks import EpochSinkContext
     from mrcore.streaming.sinks.served_end import ServedEnd
 
 
-def open_live_part(end: ServedEnd, place: SinkPlace, state_path: bytes, cut: int | None) -> LivePart | None:
+def open_live_part(end: ServedEnd, place: EpochSinkContext, state_path: bytes, cut: int | None) -> LivePart | None:
     """Opens the live part of a view, creating it unless an earlier run did.
 
     Args:
@@ -61,18 +61,18 @@ def open_live_part(end: ServedEnd, place: SinkPlace, state_path: bytes, cut: int
     if cut is not None:
         if place.files.form == "tsv" and place.added is None:
             return None
-        _begin(state_path, _notes_of(end, place, 0, cut))
+        _create_live_part(state_path, _notes_of(end, place, 0, cut))
     _renew_digest(state_path, end)
     return LivePart(state_path, place, None, cut)
 
 
-def _open_in_view(end: ServedEnd, place: SinkPlace, marker_path: bytes) -> LivePart:
+def _open_in_view(end: ServedEnd, place: EpochSinkContext, marker_path: bytes) -> LivePart:
     """Opens or creates, and locks, this stream's live part in the view's own directory."""
     shown_path = shown(end.at)
     with writing(end.at):
         os.makedirs(end.at, exist_ok=True)
     with contextlib.ExitStack() as stack:
-        with taking_turn(end.at):
+        with directory_mutex(end.at):
             current = read_current(end.at)
             (folder, rank) = place_for(end.at, place.stream)
             if current is not None and current.name != end.rows.view:
@@ -87,7 +87,7 @@ def _open_in_view(end: ServedEnd, place: SinkPlace, marker_path: bytes) -> LiveP
                     "stream with a new state"
                 )
             if notes is None:
-                _begin(folder, _notes_of(end, place, rank, 0))
+                _create_live_part(folder, _notes_of(end, place, rank, 0))
             replace_file(marker_path, b"")
             lock = lock_folder(folder)
         if lock is None:
@@ -101,27 +101,27 @@ def _open_in_view(end: ServedEnd, place: SinkPlace, marker_path: bytes) -> LiveP
     return part
 
 
-def _notes_of(end: ServedEnd, place: SinkPlace, rank: int, since: int) -> StreamNotes:
+def _notes_of(end: ServedEnd, place: EpochSinkContext, rank: int, since: int) -> StreamNotes:
     """Builds the metadata document of a new live part."""
     added = None if place.added is None else added_form(place.added, place.number, end.rows.key)
     form = added or newest_form(end.plan, end.rows.key)
-    refusal = "" if added else refusal_of(end.plan, end.rows.key)
+    refusal = "" if added else inexact_view_reason(end.plan, end.rows.key)
     state = os.fsdecode(place.state)
     view = os.fsdecode(end.at)
-    steps = steps_of(end.plan)
+    steps = steps_digest(end.plan)
     return StreamNotes(place.stream, state, end.rows.view, form, steps, refusal, rank, view, since, build=own_build())
 
 
 def _renew_digest(folder: bytes, end: ServedEnd) -> None:
     """Updates the stored digest of the steps after an upgrade, because batch jobs compare it with their own."""
     path = os.path.join(folder, STREAM)
-    with taking_turn(folder):
+    with directory_mutex(folder):
         notes = read_document(path, StreamNotes)
-        if notes is not None and (notes.steps, notes.build) != (steps := steps_of(end.plan), own_build()):
+        if notes is not None and (notes.steps, notes.build) != (steps := steps_digest(end.plan), own_build()):
             write_document(path, msgspec.structs.replace(notes, steps=steps, build=own_build()))
 
 
-def _begin(folder: bytes, notes: StreamNotes) -> None:
+def _create_live_part(folder: bytes, notes: StreamNotes) -> None:
     """Creates the directory of a live part, and writes its metadata."""
     with writing(folder):
         os.makedirs(folder, exist_ok=True)
@@ -135,15 +135,15 @@ class LivePart:
     Most methods follow :class:`mrcore.streaming.sinks.epoch_sinks.EpochSink`.
 
     Args:
-        lock: the descriptor of the directory lock, which :meth:`leave` closes.
+        lock: the descriptor of the directory lock, which :meth:`close` closes.
         cut: the epoch that has just ended, if the live part is new; None when the stream starts.
 
     Attributes:
         is_behind: whether the view has an older version, which this one replaces once the stream has caught up.
     """
 
-    def __init__(self, folder: bytes, place: SinkPlace, lock: int | None, cut: int | None) -> None:
-        self._place = place
+    def __init__(self, folder: bytes, place: EpochSinkContext, lock: int | None, cut: int | None) -> None:
+        self._context = place
         self._lock = lock
         self._mark = f"-live{place.number}-"
         initial = Live(place.stream, 0, 0, TIME_MIN)
@@ -152,13 +152,13 @@ class LivePart:
         self._files = Generations(folder, initial)
         self._pins = {place.epoch: initial.parts}  # the files that each checkpoint needs, by its epoch
         self._epoch = place.epoch if cut is None else cut  # the last epoch received
-        self._whole_epoch = max(place.epoch, place.published)
+        self._replay_end_epoch = max(place.epoch, place.published)
         notes = self._files.notes
         current = self._files.current
         self._form = notes.form
         # A part that began in mid-stream (notes.since) lacks earlier rows, so it replaces nothing.
         self.is_behind = notes.rank > (current.rank if current else 0) and not notes.since
-        self._show(self._epoch, TIME_MIN)
+        self._publish_progress(self._epoch, TIME_MIN)
 
     @staticmethod
     def _restore(path: bytes) -> Live:
@@ -175,8 +175,8 @@ class LivePart:
             if is_wanted := bool(paths) and self._files.wants(epoch):
                 self._files.add(epoch, self._records(paths))
             self._epoch = epoch
-            if is_wanted or epoch == self._whole_epoch:
-                self._show(epoch, watermark)
+            if is_wanted or epoch == self._replay_end_epoch:
+                self._publish_progress(epoch, watermark)
 
     def _records(self, paths: Sequence[bytes]) -> Iterable[Buffer]:
         """Returns the view records of an epoch's staged files, sorted by key."""
@@ -185,7 +185,7 @@ class LivePart:
             added = [path for path in paths if path.endswith(ADDED.encode())]
             return merge(form, [records_of_part(path, is_sum=form.kind == "counts") for path in added])
         sorter = Sorter(form, os.path.dirname(paths[0]))
-        extra_columns = [(column.name, column.type) for column in self._place.files.columns[len(form.columns) :]]
+        extra_columns = [(column.name, column.type) for column in self._context.files.columns[len(form.columns) :]]
         for path in paths:
             is_rows = form.kind == "rows"
             sorter.add(
@@ -193,23 +193,23 @@ class LivePart:
             )
         return sorter.records()
 
-    def _show(self, epoch: int, watermark: int) -> None:
+    def _publish_progress(self, epoch: int, watermark: int) -> None:
         """Records the stream's progress, and publishes it to readers once the replay has caught up."""
         files = self._files
-        files.move_on(epoch, watermark)
-        if self._epoch >= self._whole_epoch:
+        files.advance(epoch, watermark)
+        if self._epoch >= self._replay_end_epoch:
             notes = files.notes
-            settled = self._place.settled()
+            settled = self._context.settled()
             # A replay does not deliver epochs without rows.
-            files.move_on(max(notes.cuts, default=notes.since), notes.watermark)
+            files.advance(max(notes.cuts, default=notes.since), notes.watermark)
             self._pins = {pinned_epoch: parts for pinned_epoch, parts in self._pins.items() if pinned_epoch >= settled}
-            files.show([part.name for parts in self._pins.values() for part in parts])
+            files.publish([part.name for parts in self._pins.values() for part in parts])
 
     def cut(self, epoch: int, watermark: int) -> bytes:
         """Starts a new generation after a durably journaled epoch. Returns the live part's directory."""
         self._files.cut(epoch, watermark)
-        self._show(epoch, watermark)
-        let_readers_look()
+        self._publish_progress(epoch, watermark)
+        wait_for_reader_caches()
         return self._files.folder
 
     def take_over(self) -> None:
@@ -218,37 +218,38 @@ class LivePart:
             take_over(self._files.folder, self._files.notes)
             self.is_behind = False
 
-    def keep(self, epoch: int) -> tuple[str, ...]:
+    def save_checkpoint(self, epoch: int) -> tuple[str, ...]:
         """Pins the current files for a checkpoint, and returns the name of the file that will list them."""
         live = self._files.live
         name = f"{epoch:012}{self._mark}0"
         self._pins[epoch] = (*self._pins.get(epoch, ()), *live.parts)
-        self._place.do_beside(functools.partial(self._write, name, live))
+        self._context.do_beside(functools.partial(self._write, name, live))
         return (name,)
 
     def _write(self, name: str, live: Live) -> None:
         """Syncs the live part's files, and writes their list to the checkpoint file ``name``."""
-        if self._place.sync != "none":
+        if self._context.sync != "none":
             self._files.sync(live.parts)
-        write_state(os.path.join(self._place.runs, name.encode()), msgspec.msgpack.encode(live))
+        write_state(os.path.join(self._context.runs, name.encode()), msgspec.msgpack.encode(live))
 
     def finish(self) -> None:
-        self._show(self._epoch, TIME_MAX)
+        self._publish_progress(self._epoch, TIME_MAX)
         self.take_over()
 
-    def leave(self) -> None:
+    def close(self) -> None:
         """Unlocks the files, and removes them if a later stream has replaced this one."""
-        let_readers_look()
+        wait_for_reader_caches()
         if self._lock is not None:
             lock = self._lock
             self._lock = None
             view = os.path.dirname(self._files.folder)
-            self._place.do_beside(functools.partial(_let_go, lock, view))  # a checkpoint may still be syncing the files
+            # A checkpoint may still be syncing the files.
+            self._context.do_beside(functools.partial(_unlock_and_sweep, lock, view))
 
 
-def _let_go(lock: int, view: bytes) -> None:
+def _unlock_and_sweep(lock: int, view: bytes) -> None:
     """Releases a live part's lock, and removes the view's obsolete versions."""
     os.close(lock)
-    with contextlib.suppress(MrcoreError), taking_turn(view):  # the next switch tries again
+    with contextlib.suppress(MrcoreError), directory_mutex(view):  # the next switch tries again
         if (current := read_current(view)) is not None:
             sweep(view, current)

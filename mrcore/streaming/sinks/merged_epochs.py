@@ -56,7 +56,7 @@ KEPT_S = 600
 """How long replaced files remain available to jobs that started before the merge."""
 
 
-def choose(sizes: Sequence[int], limit: int) -> tuple[int, int] | None:
+def choose_merge_range(sizes: Sequence[int], limit: int) -> tuple[int, int] | None:
     """Returns the index range ``(first, stop)`` of the epoch directories to merge next, or None.
 
     Apart from full ones, at most about 32 directories remain for each doubling of size up to the limit.
@@ -80,7 +80,7 @@ def choose(sizes: Sequence[int], limit: int) -> tuple[int, int] | None:
     return None
 
 
-def mend(output: bytes) -> None:
+def recover_merge(output: bytes) -> None:
     """Completes or rolls back a merge interrupted by a crash, and removes expired replaced files.
 
     Args:
@@ -93,8 +93,8 @@ def mend(output: bytes) -> None:
         remove_tree(os.path.join(output, OUTPUT_MERGED), ignore_errors=True)
         for name in sorted(list_names(output)):
             # Move even an unlisted merge instead of deleting it: a reader may be scanning it.
-            if not current.counts(name):
-                put_away(output, name)
+            if not current.is_live(name):
+                retire_directory(output, name)
     remove_old(output)
 
 
@@ -112,7 +112,7 @@ def check_retract(output: bytes, epoch: int) -> None:
         )
 
 
-def put_away(output: bytes, name: bytes) -> None:
+def retire_directory(output: bytes, name: bytes) -> None:
     """Moves an epoch directory to ``_replaced/``, where only jobs that have already listed it will find it."""
     source = os.path.join(output, name)
     target = os.path.join(output, REPLACED, name)
@@ -137,7 +137,7 @@ class EpochMerger:
     """Merges the epoch directories of a running stream on a background thread.
 
     Args:
-        output: the output directory, on which :func:`mend` has been called.
+        output: the output directory, on which :func:`recover_merge` has been called.
         files: the format of its files.
         limit: the maximum size of a merged file in bytes.
         settled: returns the epoch up to which nothing is published again.
@@ -154,12 +154,12 @@ class EpochMerger:
         self._settled = settled
         self._since = since
         self._sizes = dict[bytes, int]()  # cached directory sizes
-        self._beside = ThreadPool(1, "mrcore-stream-merge")
+        self._background = ThreadPool(1, "mrcore-stream-merge")
         self._merging: Future[None] | None = None
         self._is_over = threading.Event()
         self._current = read_current(output)
         if self._current is None:  # readers must see _CURRENT before any directory moves
-            self._list(Current())
+            self._write_current(Current())
 
     def begin(self) -> None:
         """Starts merging in the background, unless a merge is still running.
@@ -169,24 +169,24 @@ class EpochMerger:
         """
         if self._merging is None or self._merging.done():
             self.finish()
-            self._merging = self._beside.submit(self._work)
+            self._merging = self._background.submit(self._work)
 
     def finish(self) -> None:
         """Waits for the running merge, and raises its error if it failed."""
         if self._merging is not None:
             self._merging.result()
 
-    def leave(self) -> None:
+    def close(self) -> None:
         """Cancels the running merge, and stops the thread."""
         self._is_over.set()
-        self._beside.shutdown()
+        self._background.shutdown()
 
     def _work(self) -> None:
         """Removes expired files, then merges directories until none qualify or the merger is closed."""
         remove_old(self._output)
         while not self._is_over.is_set():
             names = self._names()
-            merge_range = choose([self._size_of(name) for name in names], self._limit)
+            merge_range = choose_merge_range([self._size_of(name) for name in names], self._limit)
             if merge_range is None:
                 return
             self._merge(names[slice(*merge_range)])
@@ -198,7 +198,7 @@ class EpochMerger:
         with writing(self._output):
             names = list_names(self._output)
         candidates = [(epochs, name) for name in names if (epochs := epochs_of(name)) and epochs[1] <= settled]
-        return [name for (first, _), name in sorted(candidates) if first > self._since and self._current.counts(name)]
+        return [name for (first, _), name in sorted(candidates) if first > self._since and self._current.is_live(name)]
 
     def _size_of(self, name: bytes) -> int:
         if name not in self._sizes:
@@ -212,9 +212,9 @@ class EpochMerger:
         epochs = ranges[0][0], ranges[-1][1]
         if not self._write(names):
             return
-        self._show(epochs_name(*epochs))
+        self._rename_merged(epochs_name(*epochs))
         assert self._current is not None
-        self._list(
+        self._write_current(
             Current(
                 tuple(
                     sorted(
@@ -224,7 +224,7 @@ class EpochMerger:
             )
         )
         for name in names:
-            self._put_away(name)
+            self._retire(name)
             del self._sizes[name]
 
     def _write(self, names: Sequence[bytes]) -> bool:
@@ -256,17 +256,17 @@ class EpochMerger:
         with open_part(path, PartWrite(head=head, table=table), sync=True, disk=None) as merged:
             for part in parts:
                 if table is not None:
-                    merged.append_file(part, self._check_wanted)
+                    merged.append_file(part, self._raise_if_cancelled)
                     continue
                 for piece in pieces_of_part(part, len(head)):
-                    self._check_wanted(len(piece))
+                    self._raise_if_cancelled(len(piece))
                     merged.write(piece)
 
-    def _check_wanted(self, count: int) -> None:
+    def _raise_if_cancelled(self, count: int) -> None:
         if self._is_over.is_set():
             raise _Stopped
 
-    def _show(self, name: bytes) -> None:
+    def _rename_merged(self, name: bytes) -> None:
         """Renames ``_merged/`` to its final name, durably."""
         merged_dir = os.path.join(self._output, OUTPUT_MERGED)
         with writing(merged_dir):
@@ -274,14 +274,14 @@ class EpochMerger:
             os.rename(merged_dir, os.path.join(self._output, name))
             sync_file(self._output)
 
-    def _list(self, current: Current) -> None:
+    def _write_current(self, current: Current) -> None:
         """Replaces ``_CURRENT``, which switches readers to the merged directories that it lists."""
         replace_file(os.path.join(self._output, CURRENT), current.text())
         self._current = current
 
-    def _put_away(self, name: bytes) -> None:
+    def _retire(self, name: bytes) -> None:
         with writing(self._output):
-            put_away(self._output, name)
+            retire_directory(self._output, name)
 
 
 class _Stopped(Exception):

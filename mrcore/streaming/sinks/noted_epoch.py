@@ -22,12 +22,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.storage.epochs.epoch_records import Output
-    from mrcore.streaming.sinks.epoch_sinks import SinkPlace
+    from mrcore.streaming.sinks.epoch_sinks import EpochSinkContext
 
 DONE = b"done-"
 
 
-class NotedSink:
+class AtLeastOnceSink:
     """An :class:`mrcore.streaming.sinks.epoch_sinks.EpochSink` that skips epochs recorded as delivered.
 
     Args:
@@ -41,7 +41,7 @@ class NotedSink:
     is_finished: bool | None = None
 
     def __init__(
-        self, place: SinkPlace, deliver: Callable[[int, Sequence[Output]], None], *, is_synced: bool = False
+        self, place: EpochSinkContext, deliver: Callable[[int, Sequence[Output]], None], *, is_synced: bool = False
     ) -> None:
         self.staged = make_staged(place)
         self._deliver = deliver
@@ -56,7 +56,7 @@ class NotedSink:
         """Delivers an epoch unless it was already delivered, and removes its staged files."""
         if self._is_due(epoch):
             self._deliver(epoch, outputs)
-            self._note(epoch)
+            self._set_last_delivered(epoch)
         remove_epoch(self.staged, outputs)
 
     def reconcile(self, epoch: int, journalled: Sequence[Output], outputs: Sequence[Output]) -> Sequence[Output] | None:
@@ -74,13 +74,13 @@ class NotedSink:
     def retract(self, epoch: int) -> None:
         """Forgets the epochs after ``epoch``, which the journal lost in a power failure."""
         if self._last_delivered > epoch:
-            self._note(epoch)
+            self._set_last_delivered(epoch)
 
-    def _note(self, epoch: int) -> None:
+    def _set_last_delivered(self, epoch: int) -> None:
         self._last_delivered = epoch
         replace_file(self._path, b"%d" % epoch, sync=self._is_synced)
 
-    def keep(self, epoch: int) -> tuple[str, ...]:
+    def save_checkpoint(self, epoch: int) -> tuple[str, ...]:
         """Returns no checkpoint files: the receiver holds the delivered rows."""
         return ()
 
@@ -90,6 +90,6 @@ class NotedSink:
     def finish(self) -> None:
         """Does nothing: the receiver needs no end-of-stream marker."""
 
-    def leave(self) -> None:
+    def close(self) -> None:
         """Removes unpublished files. The next start recomputes them."""
         remove_tree(self.staged, ignore_errors=True)

@@ -34,13 +34,13 @@ from mrcore.storage.filesystem.removal import list_names, remove_empty, remove_t
 from mrcore.storage.filesystem.small_files import read_own_file, replace_file
 from mrcore.storage.inputs.remote_files import dataset_of
 from mrcore.storage.outputs.partfile import file_check, write_back
-from mrcore.streaming.sinks.merged_epochs import EpochMerger, check_retract, mend
+from mrcore.streaming.sinks.merged_epochs import EpochMerger, check_retract, recover_merge
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from mrcore.streaming.sinks.epoch_sinks import SinkPlace
+    from mrcore.streaming.sinks.epoch_sinks import EpochSinkContext
 
 
 class FolderEnd(NamedTuple):
@@ -61,7 +61,7 @@ class FolderEnd(NamedTuple):
     def paths(self) -> tuple[str, ...]:
         return (self.name,)
 
-    def open(self, place: SinkPlace) -> OutputFolder:
+    def open(self, place: EpochSinkContext) -> OutputFolder:
         merger = functools.partial(
             EpochMerger, self.path, place.files, self.compact, place.settled, since=place.columns_since
         )
@@ -71,7 +71,7 @@ class FolderEnd(NamedTuple):
 class _Replayed:
     """Records the files of replayed epochs that differ, so that the next replay does not treat them as corrupt."""
 
-    def __init__(self, place: SinkPlace) -> None:
+    def __init__(self, place: EpochSinkContext) -> None:
         self._path = os.path.join(place.state, b"replayed-%d" % place.number)
         self._settled = place.settled
         try:
@@ -123,7 +123,7 @@ class OutputFolder:
                 if OUTPUT_STAGED in self._marker.names:  # left by a crashed run; its epochs are recomputed
                     remove_tree(self.staged)
                 os.mkdir(self.staged)
-            mend(path)
+            recover_merge(path)
             self._merger = None if merger is None or self.is_finished else merger()
             undo.pop_all()
         self._unsynced = collections.deque[bytes]()
@@ -142,7 +142,7 @@ class OutputFolder:
                     if error.errno not in (errno.ENOTEMPTY, errno.EEXIST):
                         raise
                     # It may still be unsynced, if the run that published it crashed.
-                    if self._is_whole(folder, outputs):
+                    if self._is_intact(folder, outputs):
                         remove_tree(staged)
                     else:
                         remove_tree(target)
@@ -167,7 +167,7 @@ class OutputFolder:
         target = os.path.join(self.path, folder)
         with writing(target):
             if os.path.isdir(target):
-                if self._is_whole(folder, expected):
+                if self._is_intact(folder, expected):
                     if self._sync != "none":  # the run that published it may have died before the sync
                         self._unsynced.append(target)
                     return None
@@ -196,7 +196,7 @@ class OutputFolder:
                 if (epochs_of(name) or (0, 0))[1] > epoch:
                     remove_tree(os.path.join(self.path, name))
 
-    def keep(self, epoch: int) -> tuple[str, ...]:
+    def save_checkpoint(self, epoch: int) -> tuple[str, ...]:
         """Starts to merge older epochs. Returns no checkpoint files, because the output directory has all rows."""
         if self._merger is not None:
             self._merger.begin()
@@ -211,15 +211,15 @@ class OutputFolder:
             remove_empty(self.staged)
         replace_file(os.path.join(self.path, OUTPUT_MARKER), b"")
 
-    def leave(self) -> None:
+    def close(self) -> None:
         """Cancels any merge, removes unpublished files, and unlocks the output."""
         with contextlib.closing(self._marker):
             if self._merger is not None:
-                self._merger.leave()
+                self._merger.close()
             with contextlib.suppress(OSError):
                 remove_tree(self.staged)
 
-    def _is_whole(self, folder: bytes, outputs: Iterable[Output]) -> bool:
+    def _is_intact(self, folder: bytes, outputs: Iterable[Output]) -> bool:
         """Returns whether a published epoch has exactly the expected files and checksums.
 
         It may not after a power failure before the sync.

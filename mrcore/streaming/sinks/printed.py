@@ -10,11 +10,11 @@ from typing import NamedTuple
 
 from mrcore.runtime.sinks.single import print_file
 from mrcore.storage.filesystem.files import write_error
-from mrcore.streaming.sinks.noted_epoch import NotedSink
+from mrcore.streaming.sinks.noted_epoch import AtLeastOnceSink
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.streaming.sinks.epoch_sinks import SinkPlace
+    from mrcore.streaming.sinks.epoch_sinks import EpochSinkContext
 
 STDOUT = 1
 
@@ -26,8 +26,8 @@ class PrintedEnd(NamedTuple):
     paths: tuple[str, ...] = ()
     is_raw: bool = False  # whether control codes reach a terminal unescaped
 
-    def open(self, place: SinkPlace) -> NotedSink:
-        sink: NotedSink = NotedSink(place, lambda epoch, outputs: self._print(sink.paths_of(outputs)))
+    def open(self, place: EpochSinkContext) -> AtLeastOnceSink:
+        sink: AtLeastOnceSink = AtLeastOnceSink(place, lambda epoch, outputs: self._print(sink.paths_of(outputs)))
         return sink
 
     def _print(self, paths: list[bytes]) -> None:

@@ -112,7 +112,7 @@ class StreamRefusals:
             self._letters.recount()
         return sum(1 for _ in letters)
 
-    def keep(self, end: int) -> None:
+    def save_checkpoint(self, end: int) -> None:
         """Stores the counts for the ``skip_bad`` rate, because epochs before a checkpoint are not replayed."""
         self.settle(end)
         with self._lock:

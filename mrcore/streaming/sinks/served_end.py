@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from mrcore.plan.nodes import Node
     from mrcore.storage.epochs.epoch_records import Output
-    from mrcore.streaming.sinks.epoch_sinks import SinkPlace
+    from mrcore.streaming.sinks.epoch_sinks import EpochSinkContext
     from mrcore.streaming.sinks.live_part import LivePart
     from mrcore.streaming.view.view import ViewEnd
 
@@ -54,7 +54,7 @@ class ServedEnd(NamedTuple):
         key = set(self.rows.key)
         return bool(key) and not (has_groups(self.plan) and key.issuperset(key_of(self.plan)))
 
-    def open(self, place: SinkPlace) -> ServedSink:
+    def open(self, place: EpochSinkContext) -> ServedSink:
         return ServedSink(self, place)
 
 
@@ -68,19 +68,21 @@ class ServedSink:
 
     is_finished: bool | None = None
 
-    def __init__(self, end: ServedEnd, place: SinkPlace) -> None:
+    def __init__(self, end: ServedEnd, place: EpochSinkContext) -> None:
         self.end = end
-        self._place = place
+        self._context = place
         self._published = 0  # the last epoch published in this run
         self.memory = None if end.at else end.rows.open(place)
         self.staged = make_staged(place) if self.memory is None else self.memory.staged
-        self._own = os.path.join(place.state, b"live-%d" % place.number)
-        self.live = self._open_live(None) if end.at or os.path.exists(os.path.join(self._own, b"STREAM")) else None
+        self._live_path = os.path.join(place.state, b"live-%d" % place.number)
+        self.live = (
+            self._open_live(None) if end.at or os.path.exists(os.path.join(self._live_path, b"STREAM")) else None
+        )
 
     def _open_live(self, cut: int | None) -> LivePart | None:
         from mrcore.streaming.sinks.live_part import open_live_part
 
-        return open_live_part(self.end, self._place, self._own, cut)
+        return open_live_part(self.end, self._context, self._live_path, cut)
 
     def reconcile(self, epoch: int, journalled: Sequence[Output], outputs: Sequence[Output]) -> Sequence[Output] | None:
         """Returns the replayed files, or None if this run has already published the epoch.
@@ -91,7 +93,7 @@ class ServedSink:
 
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
         self._published = epoch
-        outputs = merge_parts(self.staged, outputs, self._place.files)
+        outputs = merge_parts(self.staged, outputs, self._context.files)
         if self.live is not None:
             self.live.publish(epoch, [os.path.join(self.staged, output.name.encode()) for output in outputs], watermark)
         rows = [] if self.memory is None else [output for output in outputs if not output.name.endswith(ADDED)]
@@ -108,8 +110,10 @@ class ServedSink:
     def retract(self, epoch: int) -> None:
         """Does nothing: the in-memory rows and the live part both restart from the last checkpoint."""
 
-    def keep(self, epoch: int) -> tuple[str, ...]:
-        return tuple([name for part in (self.memory, self.live) if part is not None for name in part.keep(epoch)])
+    def save_checkpoint(self, epoch: int) -> tuple[str, ...]:
+        return tuple(
+            [name for part in (self.memory, self.live) if part is not None for name in part.save_checkpoint(epoch)]
+        )
 
     def sync(self) -> None:
         """Does nothing: the in-memory rows and the live part are synced with each checkpoint."""
@@ -118,7 +122,7 @@ class ServedSink:
         if self.live is not None:
             self.live.finish()
 
-    def leave(self) -> None:
+    def close(self) -> None:
         for part in (self.memory, self.live):
             if part is not None:
-                part.leave()
+                part.close()

@@ -12,12 +12,12 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.storage.epochs.epoch_records import Output
-    from mrcore.streaming.sinks.epoch_sinks import SinkPlace
+    from mrcore.streaming.sinks.epoch_sinks import EpochSinkContext
 
 STAGED = b"staged-"
 
 
-def make_staged(place: SinkPlace) -> bytes:
+def make_staged(place: EpochSinkContext) -> bytes:
     """Creates an empty staging directory for a sink, and returns its path.
 
     Files left by an earlier run are removed, because the replay recomputes them.

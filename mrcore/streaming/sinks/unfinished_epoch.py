@@ -28,7 +28,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.streaming.sinks.epoch_sinks import SinkPlace
+    from mrcore.streaming.sinks.epoch_sinks import EpochSinkContext
 
 _MANIFEST = b"manifest"
 
@@ -43,7 +43,7 @@ class _Manifest(msgspec.Struct, frozen=True):
 class UnfinishedEpoch:
     """The files of the last epoch that one sink has begun to commit."""
 
-    def __init__(self, place: SinkPlace) -> None:
+    def __init__(self, place: EpochSinkContext) -> None:
         self._staged = os.path.join(place.state, STAGED + b"%d" % place.number)
         self._saved = os.path.join(place.state, b"unfinished-%d" % place.number)
         self._columns = repr(place.files.columns)

@@ -52,14 +52,14 @@ class Changes(RunsInMemory):
                 break
         else:
             self.runs.append(run_in_memory(buffered))
-        self.fit()
+        self.enforce_limits()
 
     def add(self, block: bytes) -> None:
         """Adds a block of sorted records as a run."""
         self.runs.append(run_in_memory([block]))
-        self.fit()
+        self.enforce_limits()
 
-    def fit(self) -> None:
+    def enforce_limits(self) -> None:
         """Spills the in-memory runs if they exceed the budget, or merges them if there are too many."""
         in_memory = [run for run in self.runs if run.held]
         on_disk = [run for run in self.runs if not run.held]

@@ -57,45 +57,45 @@ class KeptGroups:
         self._states = states
         self._memory = memory
         self._path = path
-        self._held: list[list[_Chunk]] = []
-        self._filed: list[list[_Chunk]] = []
+        self._memory_runs: list[list[_Chunk]] = []
+        self._file_runs: list[list[_Chunk]] = []
         # Keys below this one have been dropped.
         self._border = b""
 
     @property
     def is_empty(self) -> bool:
         """Whether there are no groups."""
-        return not self._held and not self._filed
+        return not self._memory_runs and not self._file_runs
 
     @property
     def start(self) -> bytes:
         """A lower bound on the first key."""
-        return min([run[0].start for run in (*self._held, *self._filed)], default=b"")
+        return min([run[0].start for run in (*self._memory_runs, *self._file_runs)], default=b"")
 
     def add(self, blocks: Iterable[Buffer]) -> None:
         """Adds a run of groups sorted by key. A key's new state is combined with, not substituted for, its old one."""
         run = list[_Chunk]()
         remaining = filter(None, map(bytes, blocks))
-        free_bytes = self._memory - sum(len(chunk.records) for memory_run in self._held for chunk in memory_run)
+        free_bytes = self._memory - sum(len(chunk.records) for memory_run in self._memory_runs for chunk in memory_run)
         for block in remaining:
             run.append(_Chunk(first_key(block), block))
             free_bytes -= len(block)
             if free_bytes < 0:
-                self._file(itertools.chain([chunk.records for chunk in run], remaining))
+                self._spill(itertools.chain([chunk.records for chunk in run], remaining))
                 return
         if run:
-            self._held.append(run)
-        if len(self._held) > RUNS_MAX:
-            runs = [self._read(run, b"", None) for run in self._held]
-            self._held = []
+            self._memory_runs.append(run)
+        if len(self._memory_runs) > RUNS_MAX:
+            runs = [self._read(run, b"", None) for run in self._memory_runs]
+            self._memory_runs = []
             self.add([bytes(block) for block in self._merge(runs)])
 
     def read(self, low: bytes, high: bytes | None) -> list[Iterator[bytes]]:
         """Returns, for each run, its blocks with keys in ``[low, high)``. ``high=None`` means no upper bound."""
         low = max(low, self._border)
-        return [self._read(run, low, high) for run in (*self._filed, *self._held)]
+        return [self._read(run, low, high) for run in (*self._file_runs, *self._memory_runs)]
 
-    def behind(self, key: bytes | None) -> KeptGroups:
+    def copy_from_key(self, key: bytes | None) -> KeptGroups:
         """Returns a new instance with the groups at or after ``key``, or an empty one if ``key`` is None."""
         copy = KeptGroups(self._states, self._memory, self._path)
         if key is not None:
@@ -105,11 +105,11 @@ class KeptGroups:
     def forget(self, border: bytes | None) -> None:
         """Drops the groups with keys below ``border``, or all groups if it is None."""
         if border is None:
-            self._held = []
-            self._filed = []
+            self._memory_runs = []
+            self._file_runs = []
             return
         self._border = max(self._border, border)
-        for runs in (self._held, self._filed):
+        for runs in (self._memory_runs, self._file_runs):
             for run in runs:
                 del run[: max(0, bisect_right(run, border, key=lambda chunk: chunk.start) - 1)]
             runs[:] = [run for run in runs if len(run) > 1 or any(self._read(run, border, None))]
@@ -125,10 +125,13 @@ class KeptGroups:
                 if begin < (end := len(block) if high is None else find_key(block, high)):
                     yield block[begin:end]
 
-    def _file(self, new: Iterator[bytes]) -> None:
+    def _spill(self, new: Iterator[bytes]) -> None:
         """Merges a new run and the in-memory runs into a file, along with the spilled runs if there are too many."""
-        unmerged_runs = self._filed if len(self._filed) < RUNS_MAX else []
-        runs = [self._read(run, self._border, None) for run in (*self._held, *([] if unmerged_runs else self._filed))]
+        unmerged_runs = self._file_runs if len(self._file_runs) < RUNS_MAX else []
+        runs = [
+            self._read(run, self._border, None)
+            for run in (*self._memory_runs, *([] if unmerged_runs else self._file_runs))
+        ]
         starts = list[bytes]()
         merge = self._merge([*runs, new])
         written = 0
@@ -141,8 +144,8 @@ class KeptGroups:
         file = RunFile(self._path)
         os.unlink(self._path)
         new_run = [_Chunk(start, b"", file, file.reader.segment(number)) for number, start in enumerate(starts)]
-        self._held = []
-        self._filed = [*unmerged_runs, new_run]
+        self._memory_runs = []
+        self._file_runs = [*unmerged_runs, new_run]
 
     def _merge(self, runs: list[Iterator[bytes]]) -> Merge:
         return Merge(runs, "records", room=BLOCK_SIZE, kind="states", states=self._states)

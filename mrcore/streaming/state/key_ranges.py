@@ -10,9 +10,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.kernels.groupby.grouping import GroupTable, States
 
-SPARSE = 4
+SLOTS_PER_KEY_MAX = 4
 """The maximum number of slots per distinct key in a dense table, which is always scanned in full."""
-FEW = 1024
+SMALL_TABLE_SLOTS = 1024
 """A dense table with this many slots is quick to scan, however sparse it is."""
 
 
@@ -38,7 +38,7 @@ class KeyRanges:
     def __init__(self, states: States, bytes_max: int) -> None:
         self._states = states
         self._bytes_max = bytes_max
-        self._begun = 0
+        self._pane_count = 0
         self._chosen: KeyRange | None = None
 
     def choose(self, dense: DenseTable | None, others: GroupTable | None) -> KeyRange | None:
@@ -50,13 +50,13 @@ class KeyRanges:
         Args:
             dense, others: the previous pane's dense table and hash table.
         """
-        self._begun += 1
-        should_scan = self._begun & (self._begun - 1) == 0 or (dense is not None and others is not None)
+        self._pane_count += 1
+        should_scan = self._pane_count & (self._pane_count - 1) == 0 or (dense is not None and others is not None)
         if should_scan and (dense is not None or others is not None):
-            self._chosen = self._look(dense, others)
+            self._chosen = self._compute_range(dense, others)
         return self._chosen
 
-    def _look(self, dense: DenseTable | None, others: GroupTable | None) -> KeyRange | None:
+    def _compute_range(self, dense: DenseTable | None, others: GroupTable | None) -> KeyRange | None:
         """Returns a padded range around the keys of both tables, or None if it would be too sparse or too large."""
         # Each summary is (number of groups, least key, greatest key).
         summaries = [(0, 0, 0) if dense is None else dense.count(), (0, 0, 0) if others is None else others.bounds()]
@@ -66,16 +66,16 @@ class KeyRanges:
         min_key = min(summary[1] for summary in non_empty)
         max_key = max(summary[2] for summary in non_empty)
         size = max_key - min_key + 1
-        if size > SPARSE * groups + FEW:
+        if size > SLOTS_PER_KEY_MAX * groups + SMALL_TABLE_SLOTS:
             return None
         current = self._chosen
         if (
             current is not None
             and current.first <= min_key
             and max_key <= current.last
-            and current.size <= 2 * size + FEW
+            and current.size <= 2 * size + SMALL_TABLE_SLOTS
         ):
             return current  # so that tables can be reused
-        spare = size // 8 + FEW // 16
+        spare = size // 8 + SMALL_TABLE_SLOTS // 16
         padded = KeyRange(max(min_key - spare, -1 << 62), size + 2 * spare)
         return padded if dense_bytes(self._states, padded.size) <= self._bytes_max and max_key < 1 << 62 else None

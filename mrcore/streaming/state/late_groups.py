@@ -52,9 +52,9 @@ class LateGroups:
                 self._is_clean = False
                 self._grouper.add(late_rows)
         self.due = min(self.due, self._pipeline.windows.due)
-        self._move()
+        self._flush_runs()
 
-    def _move(self) -> None:
+    def _flush_runs(self) -> None:
         """Moves the grouper's sorted runs into the retained groups."""
         for run in self._runs.runs:
             self._groups.add(run.take(None))
@@ -66,7 +66,7 @@ class LateGroups:
         if not self._is_clean:
             self._grouper.finish()
             self._is_clean = True
-            self._move()
+            self._flush_runs()
         return self._groups
 
     def take(self, border: bytes | None, due: int) -> KeptGroups:
@@ -76,7 +76,7 @@ class LateGroups:
             due: the least watermark at which the windows of the retained groups are closed.
         """
         all_groups = self.groups
-        self._groups = self.groups.behind(border)
+        self._groups = self.groups.copy_from_key(border)
         self._pipeline.windows.due = TIME_MAX
         self.due = TIME_MAX if self._groups.is_empty else due
         return all_groups

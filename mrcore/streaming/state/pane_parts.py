@@ -118,7 +118,7 @@ def sort_table(table: GroupTable, buffer: SortBuffer) -> Generator[None, None, l
             return runs
 
 
-def at_once(slices: Generator[None, None, T]) -> T:
+def run_all_slices(slices: Generator[None, None, T]) -> T:
     """Runs a generator to completion, and returns its return value."""
     while True:
         try:
@@ -176,7 +176,7 @@ class PaneWriting:
             for part in pane_parts:
                 part.is_busy = True
 
-    def go_on(self) -> bool:
+    def write_slice(self) -> bool:
         """Writes the next slice. Returns whether there are more."""
         try:
             next(self._slices)

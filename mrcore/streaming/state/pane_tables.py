@@ -3,7 +3,7 @@
 Here a pane is a slice of event time, and each window consists of whole panes (:mod:`mrcore.windowing.lattice`). Each
 pane has its own tables. Keys therefore omit the window and stay short, and closing a pane does not scan other panes'
 groups. If the key is an integer in a narrow range, the table is dense: most batches are then added in one step
-(:class:`mrcore.kernels.streaming.dense.NearPanes`), and result rows are read directly from the table. Otherwise a
+(:class:`mrcore.kernels.streaming.dense.RecentPanes`), and result rows are read directly from the table. Otherwise a
 window's panes are sorted and merged when it closes, and each key is prefixed with the window's bounds. The records then
 have the same format as those of rows grouped by window.
 
@@ -13,13 +13,13 @@ Checkpoints and spills move groups out of these tables: see :mod:`mrcore.streami
 from __future__ import annotations
 
 from mrcore.kernels.groupby.grouping import GroupTable
-from mrcore.kernels.shuffle.merge import Merge, put_before
+from mrcore.kernels.shuffle.merge import Merge, prefix_keys
 from mrcore.kernels.shuffle.sort_buffer import SortBuffer, bytes_min
-from mrcore.kernels.streaming.dense import DenseTable, NearPanes, dense_bytes
+from mrcore.kernels.streaming.dense import DenseTable, RecentPanes, dense_bytes
 from mrcore.kernels.values.columns import encode_key
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 from mrcore.streaming.state.key_ranges import KeyRange, KeyRanges
-from mrcore.streaming.state.pane_parts import PanePart, PaneRun, PaneWriting, at_once, choose_parts, sort_table
+from mrcore.streaming.state.pane_parts import PanePart, PaneRun, PaneWriting, run_all_slices, choose_parts, sort_table
 from mrcore.windowing.times import EVENT_MAX, EVENT_MIN
 
 TYPE_CHECKING = False
@@ -36,7 +36,7 @@ TABLES = 8
 """The number of maximum-size tables that fit in the budget. If another is needed, the oldest pane is sorted early."""
 DENSE_MAX = 16
 """The maximum number of a pane's dense tables that stay in memory once written, because they emit rows faster."""
-SCATTERED = ("float", "string", "json", "binary")
+OUT_OF_LINE_TYPES = ("float", "string", "json", "binary")
 """Value types whose aggregate states may refer to data outside a dense table's rows, possibly in another table."""
 
 
@@ -75,7 +75,7 @@ class _Pane:
             return []
         return [*[table for part in self.parts for table in part.dense], *([] if self.dense is None else [self.dense])]
 
-    def set_aside(self, *, tables: bool) -> None:
+    def freeze(self, *, tables: bool) -> None:
         """Moves the sorted runs, and with ``tables`` also the tables, into a new frozen part."""
         if self.runs or (tables and self.has_tables):
             part = PanePart([], None, self.runs)
@@ -106,27 +106,27 @@ class PaneTables:
         self._lattice = lattice
         self._table_bytes = memory * 3 // 4 // TABLES
         # The bytes available for more tables. One table's worth is reserved for _join().
-        self._left = self._table_bytes * (TABLES - 1)
+        self._free_bytes = self._table_bytes * (TABLES - 1)
         self._ranges = KeyRanges(states, self._table_bytes) if is_counted else None
         share = max(memory // 8, bytes_min(1))
         self._buffer = SortBuffer(share, kind="values")
         # A separate buffer for checkpoints, which sort across several time slices
-        self._slow = SortBuffer(share, kind="values")
+        self._checkpoint_buffer = SortBuffer(share, kind="values")
         self._writing: PaneWriting | None = None
         has_out_of_line_data = any(
-            value_type in SCATTERED for kind, value_type, *_ in states.kinds if kind not in ("rows", "nulls")
+            value_type in OUT_OF_LINE_TYPES for kind, value_type, *_ in states.kinds if kind not in ("rows", "nulls")
         )
         self._keeps_dense = states.can_join and not has_out_of_line_data
         self._panes: dict[int, _Pane] = {}
         self.has_sorted = False
         self._free: list[GroupTable] = []
         self._free_dense: list[DenseTable] = []
-        self._near: NearPanes | None = None
+        self._near: RecentPanes | None = None
         self._newest = 0  # the start of the pane that receives most rows
         self._joined: DenseTable | None = None
 
     @property
-    def held(self) -> int:
+    def run_bytes(self) -> int:
         """The bytes of sorted runs in memory, not counting the tables."""
         return sum(len(block) for pane in self._panes.values() for run in pane.runs for block in run)
 
@@ -135,13 +135,13 @@ class PaneTables:
         """Whether no pane has rows."""
         return not self._panes
 
-    def near(self, clock: Clock) -> NearPanes:
+    def near(self, clock: Clock) -> RecentPanes:
         """Returns the fast-path kernel, which splits most batches among panes or adds them in one step.
 
         It takes batches before the clock has assigned their event times.
         """
-        self._near = NearPanes(clock)
-        self._point()
+        self._near = RecentPanes(clock)
+        self._update_fast_path()
         return self._near
 
     def add(self, start: int, columns: Columns) -> None:
@@ -151,7 +151,7 @@ class PaneTables:
             dense = self._take_dense(start)
             pane = self._panes.setdefault(start, _Pane())
             pane.dense = dense
-            self._point()
+            self._update_fast_path()
         if pane.dense is not None and pane.dense.add(columns):
             return
         if pane.table is None:
@@ -190,12 +190,12 @@ class PaneTables:
                 self._sort_table(pane)
                 runs += pane.runs
                 for part in pane.parts:
-                    runs += at_once(part.sources(self._buffer))
+                    runs += run_all_slices(part.sources(self._buffer))
                 if pane.dense is not None:  # keep it dense: later windows may be computed from dense tables alone
                     runs.append(pane.dense.records(BLOCK_SIZE))
         prefix = window_key(start, end)
         for block in runs[0] if len(runs) == 1 else Merge(runs, "records", kind="states", states=self._states):
-            yield put_before(block, prefix)
+            yield prefix_keys(block, prefix)
 
     def close(self, before: int, watermark: int) -> Iterator[bytes]:
         """Yields the sorted records of the windows that close at ``watermark``, and drops finished panes."""
@@ -207,9 +207,9 @@ class PaneTables:
         """Drops the panes whose windows have all closed at ``watermark``, and recycles their tables."""
         for start in [start for start in self._panes if self._lattice.last_end(start) - 1 <= watermark]:
             pane = self._panes.pop(start)
-            self._give_tables(pane)
-            self._give_parts(pane.parts)
-        self._point()
+            self._release_tables(pane)
+            self._release_parts(pane.parts)
+        self._update_fast_path()
 
     def _ends_of(self, pane: int) -> range:
         """Returns the ends of all windows that contain a pane."""
@@ -238,19 +238,19 @@ class PaneTables:
         """Checkpoints the groups added since the last call; see :meth:`StatefulOperator.write`."""
         self._finish_writing()
         for pane in self._panes.values():
-            pane.set_aside(tables=True)
-        self._point()
+            pane.freeze(tables=True)
+        self._update_fast_path()
         writing = self._begin_writing(path)
         while writing is self._writing:
             yield None
-            self._write_on()
+            self._write_slice()
         yield from writing.runs
 
     def spill(self, path: bytes) -> None:
         """Writes all sorted blocks in memory into a file."""
         self._finish_writing()
         for pane in self._panes.values():
-            pane.set_aside(tables=False)
+            pane.freeze(tables=False)
         self._begin_writing(path)
         self._finish_writing()
 
@@ -267,13 +267,13 @@ class PaneTables:
                 count, level = choose_parts(pane.parts)
                 to_write[start] = pane.parts[-count:], level
         all_parts = [part for _, pane in sorted(self._panes.items()) for part in pane.parts]
-        self._writing = PaneWriting(path, to_write, all_parts, self._states, self._slow)
+        self._writing = PaneWriting(path, to_write, all_parts, self._states, self._checkpoint_buffer)
         return self._writing
 
-    def _write_on(self) -> None:
+    def _write_slice(self) -> None:
         """Writes one time slice. After the last slice, replaces the written parts of each pane with its new run."""
         writing = self._writing
-        if writing is None or writing.go_on():
+        if writing is None or writing.write_slice():
             return
         self._writing = None
         for start, (parts, _) in writing.parts.items():
@@ -291,14 +291,14 @@ class PaneTables:
                 part.is_busy = False
                 if keeps_dense:
                     part.dense = []
-            self._give_parts(parts)
+            self._release_parts(parts)
         writing.name_runs()
 
     def _finish_writing(self) -> None:
         while self._writing is not None:
-            self._write_on()
+            self._write_slice()
 
-    def _give_parts(self, parts: Iterable[PanePart]) -> None:
+    def _release_parts(self, parts: Iterable[PanePart]) -> None:
         """Returns the tables of parts to the free lists, skipping parts that are being written."""
         for part in parts:
             if not part.is_busy:
@@ -322,8 +322,8 @@ class PaneTables:
         if pane.dense is not None and (run := [*pane.dense.records(BLOCK_SIZE)]):
             pane.runs.append(run)
         self._sort_table(pane)
-        self._give_tables(pane)
-        self._point()
+        self._release_tables(pane)
+        self._update_fast_path()
 
     def _sort_table(self, pane: _Pane) -> None:
         """Flushes a pane's hash table to sorted runs, and recycles the table."""
@@ -334,7 +334,7 @@ class PaneTables:
 
     def _sorted(self, table: GroupTable) -> list[list[bytes]]:
         """Returns a table's groups as sorted runs, and clears the table."""
-        runs = at_once(sort_table(table, self._buffer))
+        runs = run_all_slices(sort_table(table, self._buffer))
         table.clear()
         return runs
 
@@ -350,40 +350,40 @@ class PaneTables:
             table = self._free_dense.pop()
             if table.keys == keys:
                 return table
-            self._left += dense_bytes(self._states, table.keys[1])
+            self._free_bytes += dense_bytes(self._states, table.keys[1])
         if keys is None:
             return None
-        self._make_room(dense_bytes(self._states, keys.size))
+        self._reserve_memory(dense_bytes(self._states, keys.size))
         return DenseTable(self._by[0], self._states, *keys)
 
     def _take_table(self) -> GroupTable:
         """Returns an empty hash table, recycled if possible."""
         if not self._free:
-            self._make_room(self._table_bytes)
+            self._reserve_memory(self._table_bytes)
         return self._free.pop() if self._free else GroupTable(self._by, self._states, self._table_bytes)
 
-    def _make_room(self, size: int) -> None:
+    def _reserve_memory(self, size: int) -> None:
         """Reserves ``size`` bytes for a new table, freeing memory if necessary.
 
         Unused tables are freed first, then dense tables that are also on disk. As a last resort the oldest pane, which
         receives the fewest rows, is flushed to sorted runs.
         """
-        while self._left < size:
+        while self._free_bytes < size:
             if self._free:
                 self._free.pop()
-                self._left += self._table_bytes
+                self._free_bytes += self._table_bytes
             elif self._free_dense:
-                self._left += dense_bytes(self._states, self._free_dense.pop().keys[1])
+                self._free_bytes += dense_bytes(self._states, self._free_dense.pop().keys[1])
             elif written := [part for pane in self._panes.values() for part in pane.parts if part.has_spare_tables]:
-                self._give_parts(written[:1])
+                self._release_parts(written[:1])
             elif self._writing is not None:
                 self._finish_writing()
             else:
                 self._sort(self._panes[min([start for start, pane in self._panes.items() if pane.has_tables])])
                 self.has_sorted = True
-        self._left -= size
+        self._free_bytes -= size
 
-    def _give_tables(self, pane: _Pane) -> None:
+    def _release_tables(self, pane: _Pane) -> None:
         """Clears a pane's tables, and returns them to the free lists."""
         if pane.dense is not None:
             pane.dense.clear()
@@ -394,7 +394,7 @@ class PaneTables:
         pane.dense = None
         pane.table = None
 
-    def _point(self) -> None:
+    def _update_fast_path(self) -> None:
         """Points the fast-path kernel at the two newest adjacent panes, which receive most rows.
 
         A pane without a neighbour is avoided, because it may stem from a wrong timestamp.

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 GROWTH = 2
 """An older run is merged with the newer data if it is at most this many times larger."""
-COPIED = 1 << 13
+TOTALS_PER_SLICE = 1 << 13
 """The number of totals that a checkpoint copies and sorts in one time slice."""
 
 
@@ -74,13 +74,13 @@ class TableAndRuns(ABC, Generic[T]):
         self._spill_path = spill_path(folder)
         self._runs: list[StoredTotals] = []  # the newest first
         self._spills = 0  # how many leading runs are unlinked spill files
-        self._is_whole = True  # whether the table has all totals
+        self._is_all_in_memory = True  # whether the table has all totals
         self._slices: Iterator[None] | None = None  # the checkpoint in progress
         self._is_copying = False  # whether that checkpoint still needs the table unchanged
-        self._named: list[StateRun] = []  # the runs of the last checkpoint
+        self._checkpoint_runs: list[StateRun] = []  # the runs of the last checkpoint
 
     @abstractmethod
-    def _newest(self, runs: list[Iterable[Buffer]]) -> tuple[Iterable[bytes | memoryview], Callable[[], int]]:
+    def _merge_newest(self, runs: list[Iterable[Buffer]]) -> tuple[Iterable[bytes | memoryview], Callable[[], int]]:
         """Merges runs, keeping each key's record from the first run that contains it.
 
         Returns:
@@ -92,38 +92,38 @@ class TableAndRuns(ABC, Generic[T]):
 
         Yields None after each time slice, and finally all runs of the checkpoint, the newest first.
         """
-        self._go_on()
+        self._finish_checkpoint()
         if self._table.changed or self._spills:
-            self._slices = self._write(path, COPIED)
+            self._slices = self._write(path, TOTALS_PER_SLICE)
             self._is_copying = True
             slices = self._slices
             while slices is self._slices:
                 yield None
-                self._take_slice()
-        yield from self._named
+                self._write_slice()
+        yield from self._checkpoint_runs
 
-    def _take_slice(self) -> None:
+    def _write_slice(self) -> None:
         """Advances the checkpoint in progress, if any, by one time slice."""
         if self._slices is not None and next(self._slices, "end") == "end":
             self._slices = None
 
-    def _go_on(self, *, until_copied: bool = False) -> None:
+    def _finish_checkpoint(self, *, until_copied: bool = False) -> None:
         """Completes the checkpoint in progress, or with ``until_copied`` only its copy of the table."""
         while self._slices is not None and (self._is_copying or not until_copied):
-            self._take_slice()
+            self._write_slice()
 
     def restore(self, path: bytes, segment: int) -> None:
         """Restores one run of a checkpoint. Runs must come in the order in which :meth:`write` yielded them."""
         run = StoredTotals(path, segment)
         self._runs.append(run)
-        self._named.append(StateRun(run.name, run.number))
-        if self._is_whole and not all(map(self._table.put, run.blocks())):
+        self._checkpoint_runs.append(StateRun(run.name, run.number))
+        if self._is_all_in_memory and not all(map(self._table.put, run.blocks())):
             self._table.clear()
-            self._is_whole = False
+            self._is_all_in_memory = False
 
     def _spill(self) -> None:
         """Writes the changed totals to a spill file, and clears the table."""
-        self._go_on()
+        self._finish_checkpoint()
         if self._table.changed:
             for _ in self._write(self._spill_path, SORTED, spills=True):
                 pass
@@ -131,7 +131,7 @@ class TableAndRuns(ABC, Generic[T]):
             os.unlink(self._spill_path)
             self._spills += 1
         self._table.clear()
-        self._is_whole = False
+        self._is_all_in_memory = False
 
     def _write(self, path: bytes, slice_records: int, *, spills: bool = False) -> Iterator[None]:
         """Merges the changed totals and the small older runs into one new run. Yields after each time slice."""
@@ -149,7 +149,7 @@ class TableAndRuns(ABC, Generic[T]):
             size = size + run.size
             count = count + 1
         old_runs = self._runs[:count]
-        merge, records = self._newest([*new_runs, *[run.blocks() for run in old_runs]])
+        merge, records = self._merge_newest([*new_runs, *[run.blocks() for run in old_runs]])
         with RunWriter(path, 1, kind=self._kind, sync=False) as writer:
             writer.begin()
             for block in merge:
@@ -161,7 +161,7 @@ class TableAndRuns(ABC, Generic[T]):
         for run in old_runs:
             run.close()
         if not spills:
-            self._named = [StateRun(run.name, run.number) for run in self._runs]
+            self._checkpoint_runs = [StateRun(run.name, run.number) for run in self._runs]
 
 
 class RunningTotals(TableAndRuns[Totals]):
@@ -185,7 +185,7 @@ class RunningTotals(TableAndRuns[Totals]):
         Raises:
             BudgetError: the totals of even a few keys exceed the memory budget.
         """
-        self._go_on(until_copied=True)
+        self._finish_checkpoint(until_copied=True)
         table = self._table
         start = 0
         block = memoryview(changes)
@@ -193,7 +193,7 @@ class RunningTotals(TableAndRuns[Totals]):
         while start < len(block):
             before = start
             count = table.records
-            if self._is_whole or self._load(block[start:]):
+            if self._is_all_in_memory or self._load(block[start:]):
                 for totals in table.add(block, start):
                     yield table.records - count, totals
                     count = table.records
@@ -204,11 +204,11 @@ class RunningTotals(TableAndRuns[Totals]):
                 has_spilled = True
                 self._spill()
 
-    def leave_out_known(self, changes: Buffer) -> bytes:
+    def filter_new_keys(self, changes: Buffer) -> bytes:
         """Returns those records of a sorted block whose keys have no total yet."""
-        self._go_on(until_copied=True)
+        self._finish_checkpoint(until_copied=True)
         missing = self._table.missing(changes)
-        for run in () if self._is_whole else self._runs:
+        for run in () if self._is_all_in_memory else self._runs:
             if not missing:
                 break
             matches = b"".join(run.find(missing))
@@ -227,6 +227,6 @@ class RunningTotals(TableAndRuns[Totals]):
             missing = self._table.missing(missing)
         return True
 
-    def _newest(self, runs: list[Iterable[Buffer]]) -> tuple[Merge, Callable[[], int]]:
+    def _merge_newest(self, runs: list[Iterable[Buffer]]) -> tuple[Merge, Callable[[], int]]:
         merge = Merge(runs, "records", room=BLOCK_SIZE, kind=self._kind, states=self._states, keeps_first=True)
         return merge, lambda: merge.records_out

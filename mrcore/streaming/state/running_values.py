@@ -123,10 +123,10 @@ class RunningValues(TableAndRuns[_Table]):
             combine: called with a key, its value or None, and its update. It returns the new value, or None to keep the
                 old one.
         """
-        self._go_on(until_copied=True)
+        self._finish_checkpoint(until_copied=True)
         table = self._table
         remaining = iter(changes)
-        while batch := self._next_of(remaining):
+        while batch := self._next_batch(remaining):
             while batch:
                 disk_values = self._look_up([key for key, _ in batch if key not in table.values])
                 while batch and table.room >= 0:
@@ -150,7 +150,7 @@ class RunningValues(TableAndRuns[_Table]):
         return super().write(os.path.splitext(path)[0] + VALUES)
 
     @staticmethod
-    def _next_of(changes: Iterator[tuple[bytes, Any]]) -> list[tuple[bytes, Any]]:
+    def _next_batch(changes: Iterator[tuple[bytes, Any]]) -> list[tuple[bytes, Any]]:
         """Returns the next batch of (key, update) pairs, reversed. An update is bytes or a sequence of bytes."""
         batch = []
         size = 0
@@ -163,7 +163,7 @@ class RunningValues(TableAndRuns[_Table]):
 
     def _look_up(self, keys: list[bytes]) -> Iterator[Stored | None]:
         """Yields each key's newest value in the runs, or None, in ascending key order. ``keys`` is descending."""
-        if self._is_whole or not keys:
+        if self._is_all_in_memory or not keys:
             yield from itertools.repeat(None, len(keys))
             return
         key_records = b"".join([encode_bytes_record(key, b"") for key in reversed(keys)])
@@ -181,7 +181,7 @@ class RunningValues(TableAndRuns[_Table]):
         # Safe to unpickle: the stream wrote these files.
         return read_groups(Merge(runs, "records", room=BLOCK_SIZE, kind="values"), pickle.loads)
 
-    def _newest(self, runs: list[Iterable[Buffer]]) -> tuple[Iterable[bytes], Callable[[], int]]:
+    def _merge_newest(self, runs: list[Iterable[Buffer]]) -> tuple[Iterable[bytes], Callable[[], int]]:
         count = itertools.count()
         is_expired = self._is_expired
         groups = enumerate(self._groups_of(runs))  # the first group is always kept, because a run cannot be empty

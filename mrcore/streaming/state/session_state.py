@@ -24,7 +24,7 @@ from mrcore.kernels.shuffle.sort_buffer import SortBuffer, bytes_min
 from mrcore.kernels.streaming.sessions import PANES, KeptSessions
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 from mrcore.streaming.state.changes import Changes
-from mrcore.streaming.state.sorted_runs import RunsWithin, write_run
+from mrcore.streaming.state.sorted_runs import SpillableRuns, write_run
 from mrcore.windowing.times import DURATION_MAX, TIME_MAX, TIME_MIN
 
 TYPE_CHECKING = False
@@ -63,18 +63,18 @@ class SessionState:
         self._runs_max = share
         self._grouper = Grouper(GroupScheme(pieces, 1, None, max(share, grouper_least(1))))
         self._due = SortBuffer(share, kind="values")
-        self._staying = SortBuffer(share, kind="values")
+        self._retained = SortBuffer(share, kind="values")
         self._writer = KeptSessions(
             len(pieces.by) - len(PIECE_KEY),
             self._states,
             step.gap,
             share,
-            self._staying,
+            self._retained,
             apart=bool(layout.series),
             grace=aggregate.grace,
             panes=bool(aggregate.panes),
         )
-        self._shown, self._reader = _reader_of(aggregate.grouping(columns), has_panes=bool(aggregate.panes))
+        self._output_states, self._reader = _reader_of(aggregate.grouping(columns), has_panes=bool(aggregate.panes))
         self._runs: list[SortedRun] = []
         self._new = Changes(share, os.path.dirname(spill), self._states)
         self._is_clean = True  # whether the grouper is empty
@@ -106,7 +106,7 @@ class SessionState:
         runs = self._take_new()
         yield from runs[0].take(None) if len(runs) == 1 else self._merge([run.take(None) for run in runs])
 
-    def look(
+    def emit_due(
         self, closed: Sequence[Iterable[Buffer]], watermark: int, *, early: bool, prompt: bool
     ) -> Iterator[Columns]:
         """Yields the rows of the sessions that are due, ordered by end, and retains those that may still change.
@@ -118,20 +118,20 @@ class SessionState:
                 until it advances, because another partition may still have rows that precede them.
         """
         border = self._border_at(watermark)
-        self._writer.look(self._border, border, early=early, prompt=prompt)
+        self._writer.begin_pass(self._border, border, early=early, prompt=prompt)
         self._border = border
-        retained = RunsWithin(self._runs_max, self._spill)
-        due = Changes(self._runs_max, os.path.dirname(self._spill), self._shown)
+        retained = SpillableRuns(self._runs_max, self._spill)
+        due = Changes(self._runs_max, os.path.dirname(self._spill), self._output_states)
         for block in self._merge([*[run.take(None) for run in self._runs], *closed]):
             self._read(functools.partial(self._writer.read, block), retained, due)
         self._read(self._writer.finish, retained, due)
-        _empty(self._staying, retained)
-        _empty(self._due, due)
+        _flush_buffer(self._retained, retained)
+        _flush_buffer(self._due, due)
         self._runs = retained.finish()
         self.due = min(self._writer.due + self._close_delay, TIME_MAX)
         rows = [run.take(None) for run in due.runs]
         # The merge combines equal values of a series.
-        for records in Merge(rows, "records", kind="states", states=self._shown):
+        for records in Merge(rows, "records", kind="states", states=self._output_states):
             yield from self._reader.read(records)
         yield from self._reader.finish()
 
@@ -139,14 +139,14 @@ class SessionState:
         """Returns the latest end of a session that is closed at a watermark."""
         return min(max(watermark + 1 - self._close_delay, self._border), TIME_MAX)
 
-    def _read(self, read: Callable[[SortBuffer], bool], retained: RunsWithin, due: Changes) -> None:
+    def _read(self, read: Callable[[SortBuffer], bool], retained: SpillableRuns, due: Changes) -> None:
         """Calls ``read`` until it completes, flushing whichever of the writer's two sort buffers is full."""
         try:
             while not read(self._due):
                 if self._writer.is_kept_full:
-                    _empty(self._staying, retained)
+                    _flush_buffer(self._retained, retained)
                 else:
-                    _empty(self._due, due)
+                    _flush_buffer(self._due, due)
         except MemoryError as error:
             raise BudgetError(f"{error}: give the stream more memory") from error
 
@@ -177,7 +177,7 @@ class SessionState:
         return Merge(runs, "records", room=BLOCK_SIZE, kind="states", states=self._states)
 
 
-def _empty(buffer: SortBuffer, runs: Changes | RunsWithin) -> None:
+def _flush_buffer(buffer: SortBuffer, runs: Changes | SpillableRuns) -> None:
     """Moves the contents of a sort buffer into ``runs``."""
     while buffer.begin_run():
         runs.segment(0, buffer.blocks(0, BLOCK_SIZE), lambda: buffer.records)

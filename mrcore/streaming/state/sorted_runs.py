@@ -32,7 +32,7 @@ def spill_path(folder: bytes) -> bytes:
     return os.path.join(folder, b"999999999999-%s.run" % os.urandom(8).hex().encode())
 
 
-def begun(runs: Iterable[StateRun | None]) -> Iterator[StateRun | None]:
+def start_first_slice(runs: Iterable[StateRun | None]) -> Iterator[StateRun | None]:
     """Advances an operator's checkpoint iterator through its first time slice, and returns all of its items.
 
     This freezes the operator's current state. Taking only the first item would not, because an operator may yield a run
@@ -139,7 +139,7 @@ class RunsInMemory:
         self.runs.append(run_in_memory(blocks))
 
 
-class RunsWithin:
+class SpillableRuns:
     """Collects a sort buffer's runs in memory, and moves all of them to a file once they exceed a budget.
 
     Args:

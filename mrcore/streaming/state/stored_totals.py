@@ -35,7 +35,7 @@ class StoredTotals:
         self._segment = self._reader.segment(number)
         self.size = self._segment.raw_bytes
         self._keys: list[bytes] = []  # the index: the first key of each range of blocks
-        self._places: list[Segment] = []
+        self._block_ranges: list[Segment] = []
 
     def blocks(self) -> Iterator[bytes | memoryview]:
         """Yields all records."""
@@ -44,20 +44,20 @@ class StoredTotals:
     def find(self, wanted: bytes) -> Iterator[bytes]:
         """Yields the records whose keys occur in the sorted block ``wanted``, skipping blocks without such keys."""
         if not self._keys:
-            self._look()
+            self._build_index()
         kind = self._reader.kind
         offset = 0
         for index in range(max(0, bisect_right(self._keys, first_key(wanted)) - 1), len(self._keys)):
             is_last = index + 1 == len(self._keys)
             end = len(wanted) if is_last else seek(wanted, offset, self._keys[index + 1], kind)
             if end > offset:
-                for block in self._reader.blocks(self._places[index]):
+                for block in self._reader.blocks(self._block_ranges[index]):
                     yield match(block, wanted[offset:end], kind)
             offset = end
             if offset == len(wanted):
                 return
 
-    def _look(self) -> None:
+    def _build_index(self) -> None:
         """Indexes each block by its first key; only every 2nd, 4th, ... block if the keys exceed ``INDEX_BYTES``."""
         segment = self._segment
         stride = 1
@@ -74,7 +74,7 @@ class StoredTotals:
         starts = [*[offset for offset, _ in block_sizes[::stride]], segment.offset + segment.size]
         for number, (offset, end) in enumerate(itertools.pairwise(starts)):
             sizes = [raw_size for _, raw_size in block_sizes[number * stride : (number + 1) * stride]]
-            self._places.append(
+            self._block_ranges.append(
                 segment._replace(offset=offset, size=end - offset, raw_bytes=sum(sizes), block_max=max(sizes))
             )
 

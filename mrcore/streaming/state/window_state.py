@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import StateRun
     from mrcore.windowing.lattice import Layout
 
-UNCOUNTED = ("float", "string", "json", "binary")
+NON_INTEGER_TYPES = ("float", "string", "json", "binary")
 """Types that are not stored as integers, and so cannot index a dense table."""
 RUNS_MAX = 16
 """The maximum number of runs that wait for their windows to close. More runs are merged into one."""
@@ -90,7 +90,7 @@ class WindowState:
         self.panes: PaneTables | None = None
         if not has_series and not step.zone:
             by = [grouping.index_of(name) for name in grouping.by[2:]]
-            has_integer_key = len(by) == 1 and grouping.type_of(grouping.by[2]) not in UNCOUNTED
+            has_integer_key = len(by) == 1 and grouping.type_of(grouping.by[2]) not in NON_INTEGER_TYPES
             self.panes = PaneTables(by, self.states, lattice, memory * 3 // 4, is_counted=has_integer_key)
         grouper_bytes = memory * 5 // 8 if self.panes is None else memory // 4
         self._grouper = Grouper(GroupScheme(grouping, 1, None, max(grouper_bytes, grouper_least(1)), overlap))
@@ -98,11 +98,11 @@ class WindowState:
         self._reader = GroupReader(keys, self.states, layout.results, apart=has_series)
         self._runs: list[SortedRun] = []
         self._runs_max = memory // 4  # the memory budget for the runs, in bytes
-        self._table = RunsInMemory()
+        self._grouper_runs = RunsInMemory()
         self._is_clean = True  # whether the grouper is empty
         self._restored: RunFile | None = None  # the file most recently restored from
         self.closed = TIME_MIN
-        self._grouper.begin(self._table, 0)
+        self._grouper.begin(self._grouper_runs, 0)
 
     @property
     def is_empty(self) -> bool:
@@ -130,13 +130,13 @@ class WindowState:
         panes = self.panes
         if panes is not None and panes.has_sorted:
             panes.has_sorted = False
-            if panes.held > self._runs_max:
+            if panes.run_bytes > self._runs_max:
                 return True
-        return self._held > self._runs_max
+        return self._run_bytes > self._runs_max
 
     @property
-    def _held(self) -> int:
-        return sum(run.held for run in (*self._runs, *self._table.runs))
+    def _run_bytes(self) -> int:
+        return sum(run.held for run in (*self._runs, *self._grouper_runs.runs))
 
     def close(self, watermark: int) -> Closing:
         """Returns the windows that close at ``watermark``, sorted by bounds and key. Reading removes them."""
@@ -176,7 +176,7 @@ class WindowState:
         """Advances the watermark. Returns its previous value, the due records of each run, and the panes."""
         before = self.closed
         self.closed = max(self.closed, watermark)
-        self._empty_table()
+        self._flush_grouper()
         border = self.border(self.closed)
         return before, [run.take(border) for run in self._runs if run.begins_before(border)], self.panes
 
@@ -203,22 +203,22 @@ class WindowState:
         """Spills sorted runs to files that the next checkpoint can refer to."""
         if self.panes is not None:
             self.panes.spill(paths.next())
-        if self._held > self._runs_max:
+        if self._run_bytes > self._runs_max:
             on_disk = [run for run in self._runs if not run.held]
             self._write_runs(paths.next(), on_disk if len(on_disk) <= RUNS_MAX else [])
 
     def _write_runs(self, path: bytes, excluded: list[SortedRun]) -> int:
         """Merges all runs except ``excluded`` into a new file. Returns the number of runs written: 0 or 1."""
-        self._empty_table()
+        self._flush_grouper()
         if len(self._runs) == len(excluded):
             return 0
         written = write_run(path, self._merge([run.take(None) for run in self._runs if run not in excluded]), "states")
         self._runs = [*excluded, *written]
         return len(written)
 
-    def empty(self) -> Merge:
+    def take_all(self) -> Merge:
         """Returns the sorted records of all open windows, and removes them."""
-        self._empty_table()
+        self._flush_grouper()
         runs: list[Iterable[bytes]] = [run.take(None) for run in self._runs]
         if self.panes is not None:
             runs.append(self.panes.close(self.closed, TIME_MAX))
@@ -251,12 +251,12 @@ class WindowState:
             return None
         return window_key(*self._layout.window(self._layout.end_after(watermark + 1)))
 
-    def _empty_table(self) -> None:
+    def _flush_grouper(self) -> None:
         """Moves the grouper's contents into sorted runs."""
         if not self._is_clean:
             self._grouper.finish()
-            self._runs += self._table.runs
-            self._table.runs.clear()
+            self._runs += self._grouper_runs.runs
+            self._grouper_runs.runs.clear()
             self._is_clean = True
 
     def _merge(self, runs: Iterable[Iterable[Buffer]]) -> Merge:

@@ -30,7 +30,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-    from mrcore.streaming.sinks.epoch_sinks import SinkPlace
+    from mrcore.streaming.sinks.epoch_sinks import EpochSinkContext
 
 V = TypeVar("V")
 PIECE_ROWS = 1 << 13
@@ -115,7 +115,7 @@ class ViewEnd(NamedTuple):
         columns = f", key={self.key!r}" if self.key else ""
         return f"View({self.view!r}{columns})"
 
-    def open(self, place: SinkPlace) -> ViewSink:
+    def open(self, place: EpochSinkContext) -> ViewSink:
         return ViewSink(self, place)
 
 
@@ -138,24 +138,24 @@ def view_of(views: Mapping[str, V], name: str) -> V:
 class ViewSink:
     """The in-memory part of a :class:`mrcore.streaming.sinks.served_end.ServedSink`; it also answers queries."""
 
-    def __init__(self, end: ViewEnd, place: SinkPlace) -> None:
+    def __init__(self, end: ViewEnd, place: EpochSinkContext) -> None:
         self.view = end.view
         self._keep_us = end.keep_us
         self._runs = place.runs
-        self._do_beside = place.do_beside
+        self._run_in_background = place.do_beside
         self.staged = make_staged(place)
         self._form = ViewForm(place.files.columns, end.key, place.files.form == "pairs")
         self._text = row_text(self._form)
         self._table = ViewTable(place.memory, BlockStore(place.state, row_text(self._form)))
         self._mark = f"-view{place.number}-"  # identifies this view's checkpoint files by name
-        self._forgotten = TIME_MIN  # the expiry time in the last checkpoint file
+        self._expired_before = TIME_MIN  # the expiry time in the last checkpoint file
         self._files = {name: self._restore(name) for name in place.kept if self._mark in name}
         self._table.take_changes()
         self._table.take_blocks()
         self._epoch = place.epoch
-        self._whole_epoch = max(place.epoch, place.published)
+        self._replay_end_epoch = max(place.epoch, place.published)
         self._lock = threading.Lock()
-        self._is_whole = threading.Event()
+        self._restored = threading.Event()
         self._note_epoch(place.epoch)
 
     def _restore(self, name: str) -> _File:
@@ -164,19 +164,19 @@ class ViewSink:
         blocks = self._text.blocks(contents.text, has_head=False) if contents.text else []
         assert blocks is not None, "expected the checkpointed block text to be in key order"
         self._table.restore(contents.changes, blocks, contents.forgotten)
-        self._forgotten = contents.forgotten
-        return _about(blocks, contents.changes, contents.forgotten)
+        self._expired_before = contents.forgotten
+        return _summarize_file(blocks, contents.changes, contents.forgotten)
 
     def _note_epoch(self, epoch: int) -> None:
         """Records the last applied epoch, and unblocks queries once the replay is complete."""
         self._epoch = epoch
-        if epoch >= self._whole_epoch:
-            self._is_whole.set()
+        if epoch >= self._replay_end_epoch:
+            self._restored.set()
 
     @property
-    def is_whole(self) -> bool:
+    def is_restored(self) -> bool:
         """Whether the view again has all rows that it had before the restart."""
-        return self._epoch >= self._whole_epoch
+        return self._epoch >= self._replay_end_epoch
 
     def ask(self, request: ViewRequest) -> ViewAnswer:
         """Answers a query as of the last epoch, waiting first for the replay after a crash.
@@ -184,8 +184,8 @@ class ViewSink:
         Raises:
             MrcoreError: the stream ended before the replay was complete.
         """
-        self._is_whole.wait()
-        if not self.is_whole:
+        self._restored.wait()
+        if not self.is_restored:
             raise MrcoreError(f"the stream ended before its view was restored: {self.view}: see what wait() raises")
         with self._lock:
             if request.key is None:
@@ -218,7 +218,7 @@ class ViewSink:
                 self._note_epoch(epoch)
         remove_epoch(self.staged, outputs)
 
-    def keep(self, epoch: int) -> tuple[str, ...]:
+    def save_checkpoint(self, epoch: int) -> tuple[str, ...]:
         """Writes the changes since the last checkpoint in the background, and returns all current file names."""
         changes = self._table.take_changes()
         (blocks, expired_before) = self._table.take_blocks()
@@ -231,14 +231,14 @@ class ViewSink:
             self._files = {}
         pieces: list[tuple[list[Block], list[Change]]] = [(group, []) for group in _groups_of(blocks)]
         pieces += [([], changes[start : start + PIECE_ROWS]) for start in range(0, len(changes), PIECE_ROWS)]
-        if not pieces and self._files and expired_before > self._forgotten:
+        if not pieces and self._files and expired_before > self._expired_before:
             # An empty file records the new expiry time.
             pieces = [([], [])]
         for number, (group, piece_changes) in enumerate(pieces):
             name = f"{epoch:012}{self._mark}{number}"
-            self._files[name] = _about(group, piece_changes, expired_before)
-            self._forgotten = expired_before
-            self._do_beside(functools.partial(self._write, name, group, piece_changes, expired_before))
+            self._files[name] = _summarize_file(group, piece_changes, expired_before)
+            self._expired_before = expired_before
+            self._run_in_background(functools.partial(self._write, name, group, piece_changes, expired_before))
         return tuple(self._files)
 
     def _write(self, name: str, blocks: list[Block], changes: list[Change], expired_before: int) -> None:
@@ -249,12 +249,12 @@ class ViewSink:
             os.path.join(self._runs, name.encode()), msgspec.msgpack.encode(_Kept(expired_before, text, changes))
         )
 
-    def leave(self) -> None:
+    def close(self) -> None:
         """Unblocks the queries that are waiting for the replay."""
-        self._is_whole.set()
+        self._restored.set()
 
 
-def _about(blocks: Sequence[Block], changes: Sequence[Change], expired_before: int) -> _File:
+def _summarize_file(blocks: Sequence[Block], changes: Sequence[Change], expired_before: int) -> _File:
     """Returns the row count and the latest window end of a checkpoint file with these contents."""
     end = max([block.end for block in blocks], default=expired_before)
     return _File(sum(map(len, blocks)) + len(changes), TIME_MAX if changes else end)

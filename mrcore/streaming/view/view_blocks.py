@@ -21,9 +21,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
-ROWS_LEAST = 256
+BLOCK_ROWS_MIN = 256
 """A block with fewer rows also takes the next window's rows, so small windows and sessions need little memory."""
-ROWS_ENOUGH = 1024
+BLOCK_ROWS_TARGET = 1024
 """A block is closed once it has this many rows, so that splitting it into single rows takes a few ms at most."""
 
 
@@ -141,7 +141,7 @@ class BlockReader:
 
     def read(self, text: bytes, at: int = 0) -> list[Block] | None:
         """Returns the rows from offset ``at`` on as blocks, or None if their keys are not ascending."""
-        return self._read(text, at, ROWS_LEAST, ROWS_ENOUGH)
+        return self._read(text, at, BLOCK_ROWS_MIN, BLOCK_ROWS_TARGET)
 
     def read_one(self, text: bytes) -> Block:
         """Rebuilds a single block from its text."""
@@ -156,7 +156,7 @@ class BlockReader:
         """
         blocks = list[Block]()
         reader = self._reader
-        rows = self._new(rows_min)
+        rows = self._new_row_index(rows_min)
         reader.begin(text, offset)
         try:
             while count := reader.read(len(text), len(text), True):
@@ -165,17 +165,18 @@ class BlockReader:
                 while (consumed := rows.add(self._columns, offsets, consumed)) < count:
                     if not _append(blocks, text, rows):
                         return None
-                    rows = self._new(rows_min)
+                    rows = self._new_row_index(rows_min)
                 if len(rows) >= rows_target:
                     if not _append(blocks, text, rows):
                         return None
-                    rows = self._new(1)  # the rest of the window gets its own block, to expire with the window
+                    # The rest of the window gets its own block, to expire with the window.
+                    rows = self._new_row_index(1)
             assert not reader.fault, reader.fault
         finally:
             reader.end()
         return blocks if not len(rows) or _append(blocks, text, rows) else None
 
-    def _new(self, rows_min: int) -> OrderedRows:
+    def _new_row_index(self, rows_min: int) -> OrderedRows:
         return OrderedRows(range(self._columns.count - 1), self._columns.count - 1, rows_min)
 
 
@@ -209,7 +210,7 @@ class Blocks:
     def __iter__(self) -> Iterator[Block]:
         return iter(self._blocks)
 
-    def follows(self, block: Block) -> bool:
+    def can_append(self, block: Block) -> bool:
         """Returns whether all keys of ``block`` sort after the existing keys."""
         return not self._blocks or block.first > self._blocks[-1].last
 

@@ -75,7 +75,7 @@ class StoredBlock(Block):
         self.end = block.end
         self.since = block.since
         self._ends = None if self.least_end == self.end else array("q", sorted(block.ends()))
-        self.held = _bytes_of(block)
+        self.held = _memory_when_spilled(block)
 
     @property
     def text(self) -> bytes:
@@ -116,7 +116,7 @@ class BlockStore:
 
     def put(self, block: Block) -> Block:
         """Spills a block and returns its replacement, or returns the block itself if that would save no memory."""
-        if isinstance(block, StoredBlock) or block.held <= _bytes_of(block):
+        if isinstance(block, StoredBlock) or block.held <= _memory_when_spilled(block):
             return block
         if self._file is None or self._file.size >= FILE_BYTES:
             self._file = _File(self._folder)
@@ -134,6 +134,6 @@ class BlockStore:
         return self._last[1]
 
 
-def _bytes_of(block: Block) -> int:
+def _memory_when_spilled(block: Block) -> int:
     """Returns the bytes of memory that a block uses once its text is on disk."""
     return STORED_BYTES + len(block.first) + len(block.last) + block.ends_held

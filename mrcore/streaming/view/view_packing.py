@@ -9,7 +9,7 @@ import heapq
 import itertools
 from bisect import bisect_left, bisect_right
 
-from mrcore.streaming.view.view_blocks import ROWS_ENOUGH, ROWS_LEAST, Block
+from mrcore.streaming.view.view_blocks import BLOCK_ROWS_TARGET, BLOCK_ROWS_MIN, Block
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.view.view_rows import RowText
 
 PIECES = 8
-"""The number of texts, of about ``ROWS_ENOUGH`` rows each, that are parsed into blocks at once."""
+"""The number of texts, of about ``BLOCK_ROWS_TARGET`` rows each, that are parsed into blocks at once."""
 
 
 def merge_files(files: Sequence[list[Block]], text: RowText) -> list[Block] | None:
@@ -28,7 +28,7 @@ def merge_files(files: Sequence[list[Block]], text: RowText) -> list[Block] | No
         return [block for blocks in files for block in blocks]
     rows = heapq.merge(*[_rows_of(blocks) for blocks in files])
     merged = list[Block]()
-    while chunk := b"".join([row for _, row in itertools.islice(rows, PIECES * ROWS_ENOUGH)]):
+    while chunk := b"".join([row for _, row in itertools.islice(rows, PIECES * BLOCK_ROWS_TARGET)]):
         chunk_blocks = text.blocks(chunk, has_head=False)
         if chunk_blocks is None or (merged and chunk_blocks[0].first <= merged[-1].last):
             return None
@@ -54,14 +54,14 @@ def pack(blocks: Iterable[Block], keys: Sequence[bytes], rows: Mapping[bytes, by
     packed = list[Block]()
     pending = list[Block | bytes]()
     for piece in _pieces(blocks, keys, rows):
-        is_large = not isinstance(piece, bytes) and len(piece) >= ROWS_LEAST
-        if (is_large or len(pending) == PIECES) and not _put_together(pending, packed, store):
+        is_large = not isinstance(piece, bytes) and len(piece) >= BLOCK_ROWS_MIN
+        if (is_large or len(pending) == PIECES) and not _flush_pending(pending, packed, store):
             return []
         if isinstance(piece, bytes) or not is_large:
             pending.append(piece)
         else:
             packed.append(store.put(piece))
-    return packed if _put_together(pending, packed, store) else []
+    return packed if _flush_pending(pending, packed, store) else []
 
 
 def _pieces(blocks: Iterable[Block], keys: Sequence[bytes], rows: Mapping[bytes, bytes]) -> Iterator[Block | bytes]:
@@ -72,8 +72,8 @@ def _pieces(blocks: Iterable[Block], keys: Sequence[bytes], rows: Mapping[bytes,
     index = 0
     for block in (*blocks, None):
         until = len(keys) if block is None else bisect_left(keys, block.first, index)
-        for first in range(index, until, ROWS_ENOUGH):
-            yield b"".join([rows[key] for key in keys[first : min(until, first + ROWS_ENOUGH)]])
+        for first in range(index, until, BLOCK_ROWS_TARGET):
+            yield b"".join([rows[key] for key in keys[first : min(until, first + BLOCK_ROWS_TARGET)]])
         index = until if block is None else bisect_right(keys, block.last, until)
         if index > until and block is not None:
             yield b"".join(
@@ -83,7 +83,7 @@ def _pieces(blocks: Iterable[Block], keys: Sequence[bytes], rows: Mapping[bytes,
             yield block
 
 
-def _put_together(pending: list[Block | bytes], packed: list[Block], store: BlockStore) -> bool:
+def _flush_pending(pending: list[Block | bytes], packed: list[Block], store: BlockStore) -> bool:
     """Moves the ``pending`` pieces to ``packed`` as spilled blocks. Returns False if they cannot form blocks."""
     if len(pending) == 1 and not isinstance(pending[0], bytes):
         packed.append(store.put(pending[0]))

@@ -182,7 +182,7 @@ class _Rows(RowText):
         ):
             for start, _ in superseded or ():
                 yield Change(
-                    _bytes_of(
+                    _encode_key_prefix(
                         [
                             datetime.fromisoformat(start) if index == self._start else value
                             for index, value in zip(self._key, key, strict=True)
@@ -191,7 +191,7 @@ class _Rows(RowText):
                     None,
                 )
             counted_end = counted(end)
-            yield Change(_bytes_of(key), row, TIME_MIN if counted_end is None else counted_end[1])
+            yield Change(_encode_key_prefix(key), row, TIME_MIN if counted_end is None else counted_end[1])
 
     def key_of(self, key: Any) -> bytes:
         values = key if isinstance(key, tuple) else (key,)
@@ -199,8 +199,8 @@ class _Rows(RowText):
             names = ", ".join([self._names[index] for index in self._key])
             raise UsageError(f"key has {len(values)} values, which is too many: {key!r}: the key columns are {names}")
         try:
-            return _bytes_of(
-                [_of_type(self._types[index], value) for index, value in zip(self._key, values, strict=False)]
+            return _encode_key_prefix(
+                [_coerce_to_type(self._types[index], value) for index, value in zip(self._key, values, strict=False)]
             )
         except (TypeError, OverflowError) as error:
             raise UsageError(f"invalid key: {key!r}: {error}") from error
@@ -215,12 +215,12 @@ class _Rows(RowText):
         return [element for columns in pieces.read_all([text]) for element in columns.dicts(self._names)]
 
 
-def _bytes_of(values: Any) -> bytes:
+def _encode_key_prefix(values: Any) -> bytes:
     """Encodes key values so that the result is a prefix of the encoding of any longer key."""
     return encode_key([*values, None])[:-1]
 
 
-def _of_type(kind: str, value: Any) -> Any:
+def _coerce_to_type(kind: str, value: Any) -> Any:
     """Converts a key value to the representation of a column of type ``kind``."""
     if kind == "float" and type(value) is int:
         return float(value)

@@ -36,17 +36,17 @@ class ViewTable:
     def __init__(self, memory: int, store: BlockStore | None = None) -> None:
         self._memory = memory
         self._store = store
-        self._held = 0
+        self._row_bytes = 0
         self._rows: dict[bytes, bytes] = {}
         self._ends: dict[bytes, int] = {}  # the window end of each single row that has a window
         self._keys: dict[int, set[bytes]] = {}  # the keys of those rows, by window end
         self._changed: dict[bytes, None] = {}  # keys changed since the last take_changes()
         self._sorted: list[bytes] = []  # keys as of the last scan
         self._new: dict[bytes, None] = {}  # keys added since then
-        self._has_lost = False  # whether keys were removed since then
+        self._has_removals = False  # whether keys were removed since then
         self._greatest = b""  # the greatest key that a single row has ever had
         self._blocks = Blocks()
-        self._forgotten = TIME_MIN  # the last argument of forget()
+        self._expired_before = TIME_MIN  # the last argument of forget()
 
     def __len__(self) -> int:
         return len(self._rows) + len(self._blocks)
@@ -70,13 +70,13 @@ class ViewTable:
 
     def _sort(self) -> None:
         """Updates the sorted key list. This is quick, because most keys are already in order."""
-        if self._has_lost:
+        if self._has_removals:
             self._sorted = [key for key in self._sorted if key in self._rows and key not in self._new]
         if self._new:
             self._sorted += self._new
             self._sorted.sort()
         self._new = {}
-        self._has_lost = False
+        self._has_removals = False
 
     def apply(self, changes: Iterable[Change], *, keeps_later: bool = True) -> None:
         """Inserts, replaces or deletes single rows.
@@ -88,13 +88,13 @@ class ViewTable:
             BudgetError: the rows exceed the memory budget.
         """
         for change in changes:
-            self._open_block(change.key)
+            self._split_block(change.key)
             if change.row is None:
                 self._remove(change.key)
             elif not keeps_later or change.end >= self._ends.get(change.key, TIME_MIN):
                 self._put(change.key, change.row, change.end)
             if self._is_full:
-                self._make_room()
+                self._spill()
 
     def add(self, blocks: Iterable[Block]) -> None:
         """Adds blocks of rows. A block that does not sort after all existing keys is applied as single rows."""
@@ -104,14 +104,14 @@ class ViewTable:
 
     def _append(self, block: Block) -> bool:
         """Appends a block if its keys sort after all existing keys, and returns whether it did."""
-        if block.first <= self._greatest or not self._blocks.follows(block):
+        if block.first <= self._greatest or not self._blocks.can_append(block):
             return False
         self._blocks.append(block)
         if self._is_full:
-            self._make_room()
+            self._spill()
         return True
 
-    def _open_block(self, key: bytes) -> None:
+    def _split_block(self, key: bytes) -> None:
         """Splits the block that contains ``key``, if any, into single rows, so that no key is stored twice."""
         block = self._blocks.find(key) if len(self._blocks) else None
         if block is not None and block.get(key) is not None:
@@ -121,7 +121,7 @@ class ViewTable:
 
     def restore(self, changes: Iterable[Change], blocks: Iterable[Block] = (), forgotten: int = TIME_MIN) -> None:
         """Restores the results of :meth:`take_blocks`, and then of :meth:`take_changes` or :meth:`all_rows`."""
-        if forgotten > self._forgotten:
+        if forgotten > self._expired_before:
             self.forget(forgotten)
         for block in blocks:
             if not self._append(block):
@@ -130,12 +130,12 @@ class ViewTable:
 
     @property
     def _is_full(self) -> bool:
-        return self._held + self._blocks.held > self._memory
+        return self._row_bytes + self._blocks.held > self._memory
 
-    def _make_room(self) -> None:
+    def _spill(self) -> None:
         """Spills rows until the rest fit in the memory budget, or raises BudgetError."""
         if self._store is not None:
-            self._blocks.shrink(self._memory - self._held, self._store.put)
+            self._blocks.shrink(self._memory - self._row_bytes, self._store.put)
             if self._is_full:
                 self._pack(self._store)
         if self._is_full:
@@ -156,11 +156,11 @@ class ViewTable:
             self._ends = {}
             self._keys = {}
             self._sorted = []
-            self._held = 0
+            self._row_bytes = 0
 
     def forget(self, before: int) -> None:
         """Removes the rows of windows that ended before a time."""
-        self._forgotten = before
+        self._expired_before = before
         self._blocks.forget(before)
         for end in [end for end in self._keys if end < before]:
             for key in tuple(self._keys[end]):
@@ -175,7 +175,7 @@ class ViewTable:
         blocks = [block for block in self._blocks if block.is_new or all_of_them]
         for block in blocks:
             block.is_new = False
-        return blocks, self._forgotten
+        return blocks, self._expired_before
 
     def take_changes(self) -> list[Change]:
         """Returns the changes to single rows since the last call, for :meth:`restore`."""
@@ -193,8 +193,8 @@ class ViewTable:
         before = self._rows.get(key)
         if before is None:
             self._new[key] = None
-            self._held += len(key) + ROW_BYTES
-        self._held += len(row) - len(before or b"")
+            self._row_bytes += len(key) + ROW_BYTES
+        self._row_bytes += len(row) - len(before or b"")
         self._rows[key] = row
         self._changed[key] = None
         if end != TIME_MIN and end != (old := self._ends.get(key)):
@@ -207,11 +207,11 @@ class ViewTable:
         row = self._rows.pop(key, None)
         if row is None:
             return
-        self._held -= len(key) + len(row) + ROW_BYTES
+        self._row_bytes -= len(key) + len(row) + ROW_BYTES
         self._changed[key] = None
         if key in self._new:
             del self._new[key]
-        self._has_lost = True
+        self._has_removals = True
         if (end := self._ends.pop(key, None)) is not None:
             self._leave_window(key, end)
 

@@ -124,7 +124,7 @@ class BadRows:
         self._spool = LetterSpool(skipping.state, worker)
         self._is_careful = bool(skipping.limit or skipping.takes_unreadable or skipping.retry)
         self._tokens: list[Token[BadRows]] = []
-        self._of_results = History(None)
+        self._result_history = History(None)
         self._journalled = skipping.journalled  # decremented for each result that the replay skips
         self.file: PartitionReader[Any]
         self.history = History(None)
@@ -171,7 +171,7 @@ class BadRows:
         elif self._skipping.takes_unreadable and not self._skipping.limit:
             self._write(row)
         elif refusal := self._refusal(self.history, file.rows + file.unreadable):
-            self.error = _with(error(), refusal)
+            self.error = _append_remedy(error(), refusal)
             return False
         else:
             self._write(row)
@@ -197,7 +197,9 @@ class BadRows:
             place = f"{shown(row.path)}, " + (f"byte {row.byte:,}" if row.byte >= 0 else f"row {row.before + 1:,}")
             if row.unit == OFFSET:
                 place = f"{shown(row.path)}, offset {row.at}"
-            self.error = _with(error, refusal if f"{place}:" in str(error) else f"The row is in {place}. {refusal}")
+            self.error = _append_remedy(
+                error, refusal if f"{place}:" in str(error) else f"The row is in {place}. {refusal}"
+            )
             if self.is_replaying:  # a replayed epoch cannot end early
                 raise self.error
             self.file.go_back(index)
@@ -215,12 +217,12 @@ class BadRows:
         Raises:
             MrcoreError: ``error``, if the row may not be skipped.
         """
-        if not is_of_row(error):
+        if not is_row_error(error):
             raise error
         if self.is_replaying and self._journalled:  # the journal does not record which results failed
             self._journalled -= 1
-        elif refusal := self._refusal(self._of_results, self.results - 1):
-            raise _with(error, refusal)
+        elif refusal := self._refusal(self._result_history, self.results - 1):
+            raise _append_remedy(error, refusal)
         self._write(SkippedRow(b"", -1, -1, -1, "row", "", reason, text_of(row)))
 
     def take_count(self) -> list[tuple[str, int]]:
@@ -267,7 +269,7 @@ def row_at(path: bytes, offset: int, text: bytes | bytearray, column: str = "", 
     return SkippedRow(path, offset, offset, -1, "row", column, reason, bytes(text[:TEXT_BYTES]))
 
 
-def is_of_row(error: MrcoreError) -> bool:
+def is_row_error(error: MrcoreError) -> bool:
     """Returns whether a row may have caused an error, as opposed to a lack of memory or a request to exit."""
     cause = error.__cause__
     if isinstance(error, UserCodeError):
@@ -287,7 +289,7 @@ def reason_of(error: UserCodeError, where: str) -> str:
     return str(error).partition(f": {where}")[0]
 
 
-def _with(error: MrcoreError, remedy: str) -> MrcoreError:
+def _append_remedy(error: MrcoreError, remedy: str) -> MrcoreError:
     """Appends a sentence to an error's message, and returns the error."""
     error.args = (f"{error}. {remedy}",)
     return error

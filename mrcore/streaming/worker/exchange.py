@@ -33,7 +33,7 @@ Strands = tuple[tuple[Pieces, ...], ...]
 """A worker's runs for one part, by strand (a sorted output of :meth:`StatefulOperator.close`)."""
 
 
-class Laid(NamedTuple):
+class ExchangeWritten(NamedTuple):
     """Reports that a worker has written an operator's closed records to its exchange file.
 
     Attributes:
@@ -67,24 +67,28 @@ class Exchange:
 
     def __init__(self, files: Sequence[int], number: int, folder: bytes) -> None:
         self._files = files
-        self._own = files[number]
+        self._own_fd = files[number]
         self._folder = folder
         self._size = 0
 
     def begin_epoch(self) -> None:
         """Rewinds this worker's file, so that new records overwrite the previous epoch's, which are consumed."""
         if self._size > KEPT_BYTES:
-            os.ftruncate(self._own, 0)
+            os.ftruncate(self._own_fd, 0)
         self._size = 0
 
-    def lay(self, closed: Sequence[Sequence[Iterable[Buffer]]], parts: int, divide: Divide) -> tuple[Strands, ...]:
+    def write_records(
+        self, closed: Sequence[Sequence[Iterable[Buffer]]], parts: int, divide: Divide
+    ) -> tuple[Strands, ...]:
         """Appends an operator's closed records to this worker's file, and returns their locations by part.
 
         Args:
             closed: the operator's strands (sorted outputs), for each of the worker's operator graphs.
         """
         # Indexed by [strand][graph][part]. The result is indexed by [part][strand], without empty runs.
-        locations = [[self._lay(blocks, parts, divide) for blocks in strand] for strand in zip(*closed, strict=True)]
+        locations = [
+            [self._write_run(blocks, parts, divide) for blocks in strand] for strand in zip(*closed, strict=True)
+        ]
         return tuple(
             [
                 tuple([tuple([by_part[part] for by_part in strand if by_part[part]]) for strand in locations])
@@ -92,7 +96,7 @@ class Exchange:
             ]
         )
 
-    def _lay(self, blocks: Iterable[Buffer], parts: int, divide: Divide) -> list[Pieces]:
+    def _write_run(self, blocks: Iterable[Buffer], parts: int, divide: Divide) -> list[Pieces]:
         """Writes a sorted run divided into parts, and returns the (offset, size) of each part's blocks."""
         locations: list[list[tuple[int, int]]] = [[] for _ in range(parts)]
         for block in blocks:
@@ -117,7 +121,7 @@ class Exchange:
         view = memoryview(data)
         try:
             while view:
-                written = os.pwrite(self._own, view, self._size)
+                written = os.pwrite(self._own_fd, view, self._size)
                 self._size += written
                 view = view[written:]
         except OSError as error:
@@ -135,7 +139,7 @@ def open_files(folder: bytes, workers: int) -> list[int]:
     return fds
 
 
-def merges_of(reports: Sequence[Laid], workers: int) -> list[Merge]:
+def merges_of(reports: Sequence[ExchangeWritten], workers: int) -> list[Merge]:
     """Returns a merge instruction for each worker, assigning the parts round-robin.
 
     Args:

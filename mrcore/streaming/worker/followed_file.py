@@ -22,7 +22,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
-    from mrcore.connectors.files.growing import Growing
+    from mrcore.connectors.files.growing import GrowingFiles
     from mrcore.errors import MrcoreError
 
 B = TypeVar("B")
@@ -55,7 +55,7 @@ class FollowedFile(PartitionReader[B]):
         complete: adds to a batch the columns that are not stored in the file; None if there are none.
     """
 
-    def __init__(self, lineage: Growing, position: Position | None, records: int = 0) -> None:
+    def __init__(self, lineage: GrowingFiles, position: Position | None, records: int = 0) -> None:
         super().__init__(records)
         self._lineage = lineage
         self._offset = lineage.open(position)
@@ -65,7 +65,7 @@ class FollowedFile(PartitionReader[B]):
         # The lines that the replayed epoch skipped, as (position, end offset), the next one last.
         self._jumps_ahead: list[tuple[Position, int]] = []
         # Set if the tail is too long: its error, and the offset up to which no newline was found.
-        self._long: tuple[MrcoreError, int] | None = None
+        self._long_line: tuple[MrcoreError, int] | None = None
         # While the tail is being parsed: the position and the row count before it.
         self._before_tail: tuple[Position | None, int] | None = None
 
@@ -131,7 +131,7 @@ class FollowedFile(PartitionReader[B]):
         """
         until = until or self._until
         if until is not None and until.passed is not None and isinstance(self._lineage, Lineage):
-            yield from self._read_again(self._lineage, (*until.passed, until))
+            yield from self._replay_files(self._lineage, (*until.passed, until))
             return
         while not self.is_finished:
             self._offset = self._offset or self._lineage.begin()
@@ -141,7 +141,7 @@ class FollowedFile(PartitionReader[B]):
             unreadable = self.unreadable
             if before != stop:
                 yield from self._completed(self._take_or_jump(stop))
-                self._taken += self._size_since(before)
+                self._bytes_read += self._size_since(before)
             is_done = 0 <= stop <= self._offset
             if self._offset > before and (records, unreadable) == (self.records, self.unreadable) and not is_done:
                 continue  # a buffer of empty lines is not the end of the input
@@ -170,7 +170,7 @@ class FollowedFile(PartitionReader[B]):
             if end is End.LEFT:  # so that the old file's partition is found before newer rows move the watermark
                 return
 
-    def _read_again(self, lineage: Lineage, ends: Sequence[Position]) -> Iterator[B]:
+    def _replay_files(self, lineage: Lineage, ends: Sequence[Position]) -> Iterator[B]:
         """Yields all batches up to the last position in ``ends``, switching files at each earlier position."""
         for end, following in zip(ends, [*ends[1:], None], strict=True):
             if end.number < lineage.number:
@@ -180,7 +180,7 @@ class FollowedFile(PartitionReader[B]):
             if lineage.fd >= 0 and end.offset:
                 yield from self._take_up_to(end)
             if following is not None:
-                lineage.pass_by(end, is_followed=following.file.key != end.file.key)
+                lineage.leave_file(end, is_followed=following.file.key != end.file.key)
                 self._change_file()
 
     def _take_up_to(self, end: Position) -> Iterator[B]:
@@ -191,22 +191,22 @@ class FollowedFile(PartitionReader[B]):
         while before < self._offset and not 0 <= stop <= self._offset:
             before = self._offset
             yield from self._completed(self._take_or_jump(stop))
-            self._taken += self._size_since(before)
+            self._bytes_read += self._size_since(before)
         if self._tail and end.is_complete and not 0 <= stop <= self._offset:
             self._tail = self._tail[: stop - self._offset] if stop >= 0 else self._tail
             offset = self._offset
             yield from self._take_last_line(Opened(self._lineage.fd, self._lineage.path, self._lineage.packing))
             self._offset = max(offset, stop)
             self._tail = b""
-            self._long = None
+            self._long_line = None
 
     def _take_last_line(self, file: Opened) -> Iterator[B]:
         """Yields the unterminated last line of a complete file, or skips it if it is too long."""
-        self._taken += len(self._tail)
-        if self._long is None:
+        self._bytes_read += len(self._tail)
+        if self._long_line is None:
             yield from self._completed(self._take_tail(file))
         else:
-            self._skip_line(file.path, self._tail, _TOO_LONG, self._long[0])
+            self._skip_line(file.path, self._tail, _TOO_LONG, self._long_line[0])
 
     def _completed(self, batches: Iterator[B]) -> Iterator[B]:
         """Applies :attr:`complete`, if set, to each batch."""
@@ -216,7 +216,7 @@ class FollowedFile(PartitionReader[B]):
         """Resets the per-file state for the next file."""
         self._offset = 0
         self._tail = b""
-        self._long = None
+        self._long_line = None
         self._before_tail = None
         self._begin_file()
 
@@ -243,7 +243,7 @@ class FollowedFile(PartitionReader[B]):
     @property
     def _end(self) -> int:
         """The end offset of the data seen by the last read."""
-        return self._offset + len(self._tail) if self._long is None else self._long[1]
+        return self._offset + len(self._tail) if self._long_line is None else self._long_line[1]
 
     def _take_or_jump(self, stop: int) -> Iterator[B]:
         """Returns the next batches, or none if this call skips a line: one that is too long, or was skipped before."""
@@ -252,10 +252,10 @@ class FollowedFile(PartitionReader[B]):
             self._offset = self._jumps_ahead.pop()[1]
             self._tail = b""
             self.unreadable += 1
-        elif self._long is not None:
-            self._find_end_of_line(*self._long)
+        elif self._long_line is not None:
+            self._find_end_of_line(*self._long_line)
         else:
-            return self._take(jump if jump > self._offset else stop)
+            return self._read_available(jump if jump > self._offset else stop)
         return iter(())
 
     def _note_unread(self) -> None:
@@ -282,7 +282,7 @@ class FollowedFile(PartitionReader[B]):
                 self._jump(offset + end, self._tail, _TOO_LONG, error)
                 return
             offset += bytes_read
-        self._long = error, offset
+        self._long_line = error, offset
 
     def _jump(self, end: int, text: bytes, reason: str, error: MrcoreError) -> None:
         """Skips to the offset ``end``, and records the skip so that a replay makes the same decision."""
@@ -291,7 +291,7 @@ class FollowedFile(PartitionReader[B]):
             self.jumps.append((msgspec.msgpack.encode(self.position), end))
         self._offset = end
         self._tail = b""
-        self._long = None
+        self._long_line = None
 
     def _skip_line(self, path: bytes, text: bytes, reason: str, error: MrcoreError) -> None:
         """Reports the current line as unparsable, and raises Halted if it may not be skipped."""
@@ -309,7 +309,7 @@ class FollowedFile(PartitionReader[B]):
     def _begin_file(self) -> None:
         """A hook that is called after the lineage has moved to another file."""
 
-    def _take(self, stop: int) -> Iterator[B]:
+    def _read_available(self, stop: int) -> Iterator[B]:
         """Yields up to one buffer of records and advances the offset. Without a complete record, sets the tail.
 
         Args:

@@ -29,7 +29,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.connectors.files.growing import Growing
+    from mrcore.connectors.files.growing import GrowingFiles
     from mrcore.connectors.files.identity import Position
     from mrcore.kernels.values.columns import Columns, TextReader
 
@@ -77,15 +77,15 @@ class RowFormat:
             assert isinstance(self.form, Csv)
             file_header = read_header(fd, file.path, replace(self.form, implied_header=header), may_grow=may_grow)
             try:
-                opened = self._files.open_below(file_header, file.path)
+                opened = self._files.open_with_header(file_header, file.path)
             except InputError as error:
                 if self.form.names is not None:
                     raise
-                raise InputError(f"{error}. If the file has no header, {_name_columns(self.form.header)}") from error
+                raise InputError(f"{error}. If the file has no header, {_header_remedy(self.form.header)}") from error
             if opened and file_header.first_row and not _is_row(opened[0], file_header.first_row + b"\n"):
                 raise InputError(
                     f"the first line is neither the log's header nor a valid row: {shown(file.path)}: "
-                    f"{shown(file_header.first_row[:80])}. If it is a bad row, {_name_columns(file_header.names)}"
+                    f"{shown(file_header.first_row[:80])}. If it is a bad row, {_header_remedy(file_header.names)}"
                 )
             if opened and not file_header.first_row:
                 header = os.pread(fd, opened[1], 0) if opened[1] <= HEADER_MAX else b""
@@ -126,14 +126,14 @@ class RowFormat:
 class FollowedRows(FollowedFile["Columns"]):
     """A :class:`mrcore.streaming.worker.followed_file.FollowedFile` that parses text into rows."""
 
-    def __init__(self, lineage: Growing, text: RowFormat, position: Position | None, records: int = 0) -> None:
+    def __init__(self, lineage: GrowingFiles, text: RowFormat, position: Position | None, records: int = 0) -> None:
         super().__init__(lineage, position, records)
         self._text = text
         self._opened: tuple[TextReader, int, bytes] | None = None
         self._padding = 0
         # The current batch: path, text, the text's file offset, and the number of its first record.
         self._batch: tuple[bytes, bytearray, int, int]
-        self._waits = -1, 0.0  # the offset of an incomplete row, and when it was first seen
+        self._incomplete_row = -1, 0.0  # the offset of an incomplete row, and when it was first seen
 
     def locate(self, index: int) -> tuple[SkippedRow, int]:
         """Returns the dead letter for row ``index`` of the current batch, and its number in the partition."""
@@ -150,7 +150,7 @@ class FollowedRows(FollowedFile["Columns"]):
 
     def _begin_file(self) -> None:
         self._opened = None
-        self._waits = (-1, 0.0)
+        self._incomplete_row = (-1, 0.0)
 
     def _take_tail(self, file: Opened) -> Iterator[Columns]:
         file = file._replace(padding=self._padding)
@@ -161,7 +161,7 @@ class FollowedRows(FollowedFile["Columns"]):
         self._text.buffer[: len(self._tail)] = self._tail
         return self._parse(file, len(self._tail), len(self._tail))
 
-    def _take(self, stop: int) -> Iterator[Columns]:
+    def _read_available(self, stop: int) -> Iterator[Columns]:
         """Yields up to one buffer of the current file's rows that begin before ``stop`` (-1: no limit)."""
         text = self._text
         lineage = self._lineage
@@ -191,7 +191,7 @@ class FollowedRows(FollowedFile["Columns"]):
             if isinstance(text.form, Csv) and b"\n" in self._tail:
                 self._skip_stray_quote(file)
         elif self._offset == before and text.grow():
-            yield from self._take(stop)
+            yield from self._read_available(stop)
         elif self._offset == before:
             error = BudgetError(
                 f"a row of {len(text.buffer):,} bytes or more does not fit in memory: {shown(file.path)}, byte "
@@ -204,11 +204,11 @@ class FollowedRows(FollowedFile["Columns"]):
         """Skips the first unparsed line if its quote has been open for ``QUOTE_S`` and a valid row follows."""
         if self._opened is None or not bad_rows.current().skips_unreadable:
             return
-        if self._waits[0] != self._offset:
-            self._waits = self._offset, time.monotonic()
+        if self._incomplete_row[0] != self._offset:
+            self._incomplete_row = self._offset, time.monotonic()
         reader = self._opened[0]
         tail = self._tail
-        if time.monotonic() - self._waits[1] < QUOTE_S:
+        if time.monotonic() - self._incomplete_row[1] < QUOTE_S:
             return
         lines = tail.split(b"\n", 1 + QUOTE_LINES)[:-1]
         if any(_is_row(reader, line + b"\n") for line in lines[1:]):
@@ -281,7 +281,7 @@ class FollowedRows(FollowedFile["Columns"]):
             raise Halted
 
 
-def _name_columns(names: tuple[str, ...]) -> str:
+def _header_remedy(names: tuple[str, ...]) -> str:
     return f"give the reader header={list(names) or '[...]'}, and start the stream with upgrade=True"
 
 

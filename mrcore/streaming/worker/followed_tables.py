@@ -27,7 +27,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.connectors.files.growing import Growing
+    from mrcore.connectors.files.growing import GrowingFiles
     from mrcore.connectors.files.identity import Position
     from mrcore.engine.scan.parquet_rows import ParquetReader, Segment
     from mrcore.engine.spec import RowSource
@@ -42,7 +42,7 @@ class FollowedTables(FollowedFile["Columns"]):
     """
 
     def __init__(
-        self, lineage: Growing, source: RowSource, memory: int, position: Position | None, records: int = 0
+        self, lineage: GrowingFiles, source: RowSource, memory: int, position: Position | None, records: int = 0
     ) -> None:
         super().__init__(lineage, position, records)
         self._source = source
@@ -114,7 +114,7 @@ class FollowedTables(FollowedFile["Columns"]):
         self._is_read = False
         self._scan = None
 
-    def _take(self, stop: int) -> Iterator[Columns]:
+    def _read_available(self, stop: int) -> Iterator[Columns]:
         """Yields the rows of a record batch, if the file is complete."""
         file = Opened(self._lineage.fd, self._lineage.path, "")
         if file.fd < 0:

@@ -13,7 +13,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from mrcore.connectors.files.growing import Growing
+    from mrcore.connectors.files.growing import GrowingFiles
     from mrcore.connectors.files.identity import Position
     from mrcore.engine.skipped_rows import SkippedRow
     from mrcore.streaming.worker.followed_file import Opened
@@ -41,7 +41,7 @@ class TextBuffer:
 class FollowedText(FollowedFile[memoryview]):
     """Reads the lines of one partition. ``records`` counts bytes, and ``lines`` counts lines."""
 
-    def __init__(self, lineage: Growing, text: TextBuffer, position: Position | None, records: int = 0) -> None:
+    def __init__(self, lineage: GrowingFiles, text: TextBuffer, position: Position | None, records: int = 0) -> None:
         super().__init__(lineage, position, records)
         self._text = text
         self.lines: int = 0
@@ -64,7 +64,7 @@ class FollowedText(FollowedFile[memoryview]):
         self.lines = number - self.unreadable
         self.records -= self._batch[3] - index
 
-    def _take(self, stop: int) -> Iterator[memoryview]:
+    def _read_available(self, stop: int) -> Iterator[memoryview]:
         text = self._text
         path = self._lineage.path
         bytes_read = self._lineage.read_into(text.buffer, self._offset)
@@ -83,7 +83,7 @@ class FollowedText(FollowedFile[memoryview]):
         elif bytes_read < len(text.buffer):
             self._tail = bytes(text.buffer[:bytes_read])
         elif text.grow():
-            yield from self._take(stop)
+            yield from self._read_available(stop)
         else:
             size = len(text.buffer)
             place = f"{shown(path)}, byte {self._offset}"

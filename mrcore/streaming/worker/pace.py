@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import time
 
-REST = 3  # the pause after the work, as a multiple of its duration
-REST_MAX_S = 1.0
+PAUSE_FACTOR = 3  # the pause after the work, as a multiple of its duration
+PAUSE_MAX_S = 1.0
 
 
 class Pace:
@@ -20,7 +20,7 @@ class Pace:
         self._rests_until_s = 0.0
 
     @property
-    def rests(self) -> bool:
+    def is_paused(self) -> bool:
         """Whether the work should not be done now."""
         return time.monotonic() < self._rests_until_s
 
@@ -29,4 +29,4 @@ class Pace:
 
     def __exit__(self, *error: object) -> None:
         now_s = time.monotonic()
-        self._rests_until_s = now_s + min(REST * (now_s - self._began_s), REST_MAX_S)
+        self._rests_until_s = now_s + min(PAUSE_FACTOR * (now_s - self._began_s), PAUSE_MAX_S)

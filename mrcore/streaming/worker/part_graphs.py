@@ -19,7 +19,7 @@ from mrcore.storage.intermediate.table_file import map_table
 from mrcore.streaming.epochs.events import OperatorCounts
 from mrcore.streaming.operators.graph import OperatorGraph
 from mrcore.streaming.program import Functions as FunctionsOperator
-from mrcore.streaming.state.sorted_runs import begun
+from mrcore.streaming.state.sorted_runs import start_first_slice
 from mrcore.streaming.state.table_files import TABLES_SHARE, table_path, types_of
 from mrcore.streaming.worker.moved_keys import move_keys
 from mrcore.streaming.worker.sink_writer import SinkWriter, file_name
@@ -50,7 +50,7 @@ class PartGraphs:
         self._settings = settings
         self._sinks: dict[str, SinkWriter] = {}
         self._added: dict[str, StagedStates] = {}  # writers of per-epoch partial aggregates, by operator name
-        self._unwanted: list[str] = []  # operators whose sinks need only those aggregates, and no rows
+        self._rowless_operators: list[str] = []  # operators whose sinks need only those aggregates, and no rows
         first_end = 0
         for sink in program.sinks:
             self._sinks[sink.name] = SinkWriter(
@@ -60,17 +60,17 @@ class PartGraphs:
             if sink.output.added:
                 self._added[sink.inputs[0].origin] = StagedStates(program, sink, settings.staged)
             if not sink.output.has_rows:
-                self._unwanted.append(sink.inputs[0].origin)
+                self._rowless_operators.append(sink.inputs[0].origin)
         self._memory = settings.memory - (settings.memory // TABLES_SHARE if program.lookups else 0)
-        self._make = functools.partial(OperatorGraph, program, functions, self._sinks, folder=settings.state)
+        self._build_graph = functools.partial(OperatorGraph, program, functions, self._sinks, folder=settings.state)
         self._is_ordered = True  # whether the closing epoch stages sort keys
-        self._use_graphs({settings.number: self._make(self._memory)})
+        self._use_graphs({settings.number: self._build_graph(self._memory)})
         self._rows_written = dict.fromkeys(self._sinks, 0)
 
     def _use_graphs(self, graphs: dict[int, OperatorGraph]) -> None:
         self._graphs = graphs
-        self._own = graphs[self._settings.number]  # the graph that receives the input
-        self.entries = self._own.entries
+        self._input_graph = graphs[self._settings.number]  # the graph that receives the input
+        self.entries = self._input_graph.entries
 
     @property
     def due(self) -> int:
@@ -78,16 +78,16 @@ class PartGraphs:
         for sink in self._sinks.values():
             if sink.holds_rows:
                 return TIME_MIN
-        return self._own.due
+        return self._input_graph.due
 
     @property
     def is_full(self) -> bool:
         """Whether an operator would have to spill further rows of this epoch."""
-        return any(operator.is_full for operator in self._own.stateful.values())
+        return any(operator.is_full for operator in self._input_graph.stateful.values())
 
     def operator(self, name: str) -> StatefulOperator:
         """Returns a stateful operator."""
-        return self._own.stateful[name]
+        return self._input_graph.stateful[name]
 
     def counters(self) -> dict[str, int]:
         """Returns the counter increments since the last call, such as ``rows_late``."""
@@ -135,12 +135,12 @@ class PartGraphs:
 
     def emit(self, name: str, epoch: int, part: int, closed: Sequence[Sequence[Iterable[Any]]]) -> list[Output]:
         """Turns one part's closed records into rows, stages those that reach a sink, and returns the files."""
-        graph = self._graphs.get(part, self._own)
+        graph = self._graphs.get(part, self._input_graph)
         added = self._added.get(name)
         strands = closed if added is None else [[added.tee(closed[0], file_name(epoch, part))]]
         for sink in self._sinks.values():
             sink.begin_part(epoch, part, stages_keys=self._is_ordered)
-        if name in self._unwanted:
+        if name in self._rowless_operators:
             collections.deque(strands[0][0], maxlen=0)
         elif graph.stateful[name].keeps_keys or any(closed):
             graph.emit(name, strands, epoch)
@@ -155,13 +155,17 @@ class PartGraphs:
             name = operator.name
             origin = self._program.named[operator.inputs[0].origin]
             source = origin.inputs[0].origin if isinstance(origin, FunctionsOperator) else origin.name
-            rows_in = sum([graph.taken[name] for graph in graphs]) if name in self._own.taken else rows_read[source]
+            rows_in = (
+                sum([graph.rows_received[name] for graph in graphs])
+                if name in self._input_graph.rows_received
+                else rows_read[source]
+            )
             sizes = [graph.stateful[name].size for graph in graphs]
             size = None if sizes[0] is None else sum([size or 0 for size in sizes])
-            counts.append(OperatorCounts(name, rows_in, sum([graph.made[name] for graph in graphs]), size))
+            counts.append(OperatorCounts(name, rows_in, sum([graph.rows_emitted[name] for graph in graphs]), size))
         for graph in graphs:
-            graph.taken.update(dict.fromkeys(graph.taken, 0))
-            graph.made.update(dict.fromkeys(graph.made, 0))
+            graph.rows_received.update(dict.fromkeys(graph.rows_received, 0))
+            graph.rows_emitted.update(dict.fromkeys(graph.rows_emitted, 0))
         for name, sink in self._sinks.items():
             rows = sink.rows - self._rows_written[name]
             self._rows_written[name] = sink.rows
@@ -178,7 +182,7 @@ class PartGraphs:
         written = []
         for part, graph in self._graphs.items():
             for number, (name, state) in enumerate(graph.states.items()):
-                runs = begun(state.write(b"%s.run" % self._stem(epoch, part, number)))
+                runs = start_first_slice(state.write(b"%s.run" % self._stem(epoch, part, number)))
                 written.append(_with_operator(runs, name, graph.watermarks.get(name, TIME_MIN)))
         return itertools.chain.from_iterable(written)
 
@@ -190,12 +194,14 @@ class PartGraphs:
         """Restores this worker's share of the operator state from a checkpoint."""
         number = self._settings.number
         parts = range(number, action.now.parts, self._settings.workers)
-        keeps_keys = any(operator.keeps_keys for operator in self._own.stateful.values())
+        keeps_keys = any(operator.keeps_keys for operator in self._input_graph.stateful.values())
         key_takers = {name: sink.take_keys for name, sink in self._sinks.items() if sink.is_ordered}
         if keeps_keys and len(parts) > 1:  # the epochs to replay were written by more workers
-            self._use_graphs({part: self._make(self._memory // len(parts), key_takers=key_takers) for part in parts})
+            self._use_graphs(
+                {part: self._build_graph(self._memory // len(parts), key_takers=key_takers) for part in parts}
+            )
         elif key_takers and action.now.parts > 1:
-            self._use_graphs({number: self._make(self._memory, key_takers=key_takers)})
+            self._use_graphs({number: self._build_graph(self._memory, key_takers=key_takers)})
         for part, graph in self._graphs.items():
             for name in graph.states:
                 runs = [run for run in action.runs if run.operator == name]
@@ -215,7 +221,7 @@ class PartGraphs:
         """Returns (path, run) for the runs of an operator that one part restores, repartitioning them if needed."""
         settings = self._settings
         folder = settings.begun or settings.state
-        operator = self._own.stateful.get(name)
+        operator = self._input_graph.stateful.get(name)
         if operator is None or operator.is_in_first_part or any(run.segment < 0 for run in runs):
             runs = runs if part == settings.number else []  # every worker needs their row numbers or types
         elif not operator.keeps_keys:
@@ -226,7 +232,7 @@ class PartGraphs:
         else:
             # Use an epoch that no existing run has in its name.
             epoch = 1 + max([int(run.file.partition("-")[0]) for run in action.runs], default=0)
-            stem = self._stem(epoch, part, list(self._own.states).index(name))
+            stem = self._stem(epoch, part, list(self._input_graph.states).index(name))
             moved = move_keys(runs, folder, stem, part, action.now.parts, operator)
             return ((path, replace(run, segment=0)) for path, run in moved)
         return [(os.path.join(folder, run.file.encode()), run) for run in runs]

@@ -88,7 +88,7 @@ class PartitionTime:
         self._rows = 0
         self._filtered_before = TIME_MIN
         self._dropping_s = 0.0  # since when the reader has been at the end without a row that advances time
-        self._blind_s = 0.0  # since when the dropped rows have not had later times either
+        self._no_progress_s = 0.0  # since when the dropped rows have not had later times either
 
     # ---- a read -------------------------------------------------------------------------------------
 
@@ -146,15 +146,15 @@ class PartitionTime:
             self._future[file] = count + future_rows, min(earliest, future_least)
         if not self._shared_time.has_time or not self._file.is_at_end or (rows > future_rows and not self._is_untimed):
             self._dropping_s = 0.0
-            self._blind_s = 0.0
+            self._no_progress_s = 0.0
             return future_rows, False
         has_no_progress = self.filtered == self._filtered_before
         idle_us = self._shared_time.idle_us
         self._dropping_s = self._dropping_s or now_s
-        self._blind_s = (self._blind_s or now_s) if has_no_progress else 0.0
+        self._no_progress_s = (self._no_progress_s or now_s) if has_no_progress else 0.0
         if idle_us is not None and (was_idle or self.dropping_us(now_s) >= idle_us):
             return future_rows, True
-        return future_rows, has_no_progress and (was_idle or now_s - self._blind_s >= FILTERED_IDLE_S)
+        return future_rows, has_no_progress and (was_idle or now_s - self._no_progress_s >= FILTERED_IDLE_S)
 
     @property
     def is_dropping(self) -> bool:

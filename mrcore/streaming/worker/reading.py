@@ -14,16 +14,16 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from mrcore.connectors.files.growing import Growing
+    from mrcore.connectors.files.growing import GrowingFiles
     from mrcore.connectors.files.identity import Position
     from mrcore.engine.spec import RowSource
     from mrcore.streaming.worker.followed_file import FollowedFile
 
-    OpenPartition = Callable[[Growing, Position | None, int], FollowedFile[Any]]
+    OpenPartition = Callable[[GrowingFiles, Position | None, int], FollowedFile[Any]]
     """Begins to read a partition, given the arguments of its :class:`FollowedFile`."""
 
 
-def reading_of(rows: RowSource | None, memory: int) -> OpenPartition:
+def reader_factory_for(rows: RowSource | None, memory: int) -> OpenPartition:
     """Returns a function that opens a source's partitions. Readers of text formats share one buffer.
 
     Args:
@@ -39,7 +39,7 @@ def reading_of(rows: RowSource | None, memory: int) -> OpenPartition:
         return open_rows
     folders = FolderColumns(rows)
 
-    def open_with_folders(lineage: Growing, position: Position | None, records: int) -> FollowedFile[Any]:
+    def open_with_folders(lineage: GrowingFiles, position: Position | None, records: int) -> FollowedFile[Any]:
         """Opens a partition whose rows also get the columns encoded in their file's directory names."""
         file = open_rows(lineage, position, records)
         file.complete = lambda columns: folders.program_of(lineage.path).run(columns)

@@ -57,11 +57,11 @@ class SinkWriter:
         self._first_end = first_end
         self._folders = staged[first_end : first_end + len(output.ends)]
         self._folder = folder
-        self._held = _HeldText(folder)
+        self._buffered = _BufferedText(folder)
         self._ahead = StageAhead(self._folders, output)
         self._is_prepared = False  # whether its first files can be opened before there are rows
         self._open: dict[int, _OpenFiles] = {}  # by input
-        self._name = (0, 0)  # the epoch and part that operators are emitting
+        self._epoch_and_part = (0, 0)  # the epoch and part that operators are emitting
         self._ordered = [  # the directory and file extension of each destination that needs sort keys
             (staged[number], end.ending) for number, end in enumerate(output.ends, first_end) if number in ordered_ends
         ]
@@ -83,12 +83,12 @@ class SinkWriter:
                 batch = batch.rows, b"".join([*map(bytes, lines.write(batch)), *map(bytes, lines.finish())])
             self.rows += batch[0]
             if batch[0]:
-                self._held.add(partition, number, *batch)
+                self._buffered.add(partition, number, *batch)
 
         def stage(batch: Columns | Lines, partition: int, first: int) -> None:
             files = self._open.get(number)
             if files is None:
-                name = file_name(*self._name, number)
+                name = file_name(*self._epoch_and_part, number)
                 ahead = None if number else self._ahead
                 staged = StagedFiles(self._folders, name, self._output, self._first_end, ahead)
                 files = _OpenFiles(staged, lines)
@@ -107,7 +107,7 @@ class SinkWriter:
         if self._stages_keys and number not in self._keys:
             from mrcore.streaming.worker.staged_keys import StagedKeys
 
-            epoch, part = self._name
+            epoch, part = self._epoch_and_part
             for folder, ending in self._ordered:
                 path = os.path.join(folder, f"{file_name(epoch, part, number)}.{ending}".encode())
                 self._keys.setdefault(number, []).append(StagedKeys(path, part))
@@ -128,7 +128,7 @@ class SinkWriter:
     @property
     def holds_rows(self) -> bool:
         """Whether rows are buffered until the end of the epoch."""
-        return bool(self._held.pieces)
+        return bool(self._buffered.pieces)
 
     def prepare(self, epoch: int) -> None:
         """Opens the files that the only worker will most likely write in an epoch."""
@@ -138,18 +138,18 @@ class SinkWriter:
     def stage_held(self, epoch: int) -> list[Output]:
         """Writes the epoch's buffered rows to one file per partition and input, and returns the files."""
         outputs: list[Output] = []
-        if self._held.pieces:
-            for partition, number in sorted(self._held.pieces):
+        if self._buffered.pieces:
+            for partition, number in sorted(self._buffered.pieces):
                 name = file_name(epoch, partition, number)
-                rows = self._held.lines(partition, number)
+                rows = self._buffered.lines(partition, number)
                 outputs += stage_rows(rows, self._folders, name, self._output, self._first_end)
-            self._held.close()
-            self._held = _HeldText(self._folder)
+            self._buffered.close()
+            self._buffered = _BufferedText(self._folder)
         return outputs
 
     def begin_part(self, epoch: int, part: int, *, stages_keys: bool) -> None:
         """Selects the epoch and part for the rows that an operator emits next."""
-        self._name = (epoch, part)
+        self._epoch_and_part = (epoch, part)
         self._stages_keys = stages_keys
 
     def end_part(self) -> list[Output]:
@@ -165,7 +165,7 @@ class SinkWriter:
     def close(self) -> None:
         """Removes the files opened in advance, and the rows of an unfinished epoch."""
         self._ahead.close()
-        self._held.close()
+        self._buffered.close()
         while self._open:
             self._open.popitem()[1].staged.discard()
         while self._keys:
@@ -202,7 +202,7 @@ class _OpenFiles:
             self._unwritten = 0
 
 
-class _HeldText:
+class _BufferedText:
     """Buffers an epoch's output text in memory, or in a temporary file once it is large.
 
     Attributes:

@@ -11,7 +11,7 @@ import os
 
 from mrcore.engine.parts import Part, RowPart, open_part
 from mrcore.engine.spec import PartWrite
-from mrcore.formats.arrow.arrow_types import is_spelled
+from mrcore.formats.arrow.arrow_types import is_formatted_as_text
 from mrcore.formats.csv.csv_header import head_of
 from mrcore.storage.epochs.epoch_records import Output
 
@@ -43,7 +43,7 @@ class StageAhead:
         if name == self.name:
             return
         self.close()
-        for path, end in _places(self._folders, name, self._output):
+        for path, end in _file_targets(self._folders, name, self._output):
             if end.table is None:  # a file that needs format conversion takes longer to write anyway
                 self._parts.append(_part(path, end).__enter__())
         self.name = name
@@ -105,7 +105,7 @@ class StagedFiles:
             self._parts = ready
             return
         ready_by_path = {part.path: part for part in ready}
-        for path, end in _places(self._folders, self._name, self._output):
+        for path, end in _file_targets(self._folders, self._name, self._output):
             self._parts.append(
                 ready_by_path[path] if path in ready_by_path else self._opened.enter_context(_part(path, end))
             )
@@ -144,7 +144,7 @@ def stage_rows(
     return files.finish()
 
 
-def _places(folders: tuple[bytes, ...], name: str, output: Files) -> list[tuple[bytes, Files]]:
+def _file_targets(folders: tuple[bytes, ...], name: str, output: Files) -> list[tuple[bytes, Files]]:
     """Returns the path and format of the file ``name`` for each destination."""
     ends = zip(folders, output.ends, strict=False)
     return [(os.path.join(folder, f"{name}.{end.ending}".encode()), end) for folder, end in ends]
@@ -167,7 +167,7 @@ class _ConvertedPart(RowPart):
     def _open(self) -> None:
         table = self.target.table
         assert table is not None
-        self._types = ["string" if is_spelled(column) else column.type for column in table.columns]
+        self._types = ["string" if is_formatted_as_text(column) else column.type for column in table.columns]
         text = PartWrite(head=head_of(table.form, table.columns), text=self.target.text)
         self._file = self._opened.enter_context(open_part(self.path, text, sync=False, disk=None))
         self._file.line_format = (table.form, [column.name for column in table.columns])

@@ -40,7 +40,7 @@ class Stopwatch:
         self.rows = 0
         self.size = 0
 
-    def turn(self, stage: int) -> int:
+    def switch_to(self, stage: int) -> int:
         """Charges the time from now on to ``stage``, and returns the previous stage."""
         now = perf_counter_ns()
         before = self._stage

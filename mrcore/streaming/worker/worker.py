@@ -38,8 +38,8 @@ from mrcore.streaming.epochs.events import (
     UseTables,
 )
 from mrcore.streaming.program import Keyed
-from mrcore.streaming.worker.bad_rows import BadRows, History, Skipping, expression_error, is_of_row
-from mrcore.streaming.worker.exchange import Laid, Merge
+from mrcore.streaming.worker.bad_rows import BadRows, History, Skipping, expression_error, is_row_error
+from mrcore.streaming.worker.exchange import ExchangeWritten, Merge
 from mrcore.streaming.worker.part_graphs import PartGraphs
 from mrcore.streaming.worker.partition_time import PartitionTime, SharedTime, StreamClock
 from mrcore.streaming.worker.read_limit import ReadLimit
@@ -59,7 +59,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.worker.exchange import Exchange
 
     Action = Assign | Close | Cut | Merge | Read | Restore | Seal | UseTables
-    Answer = CutDone | Laid | Staged | Sealed
+    Answer = CutDone | ExchangeWritten | Staged | Sealed
 
 SLICES_S = 0.0005
 """How long a worker writes checkpoint slices before it reads again. The last slice may add about a millisecond."""
@@ -113,7 +113,7 @@ class Settings(msgspec.Struct, frozen=True):
     overlaps: bool = False
 
 
-def _turn_of(partition: _Partition) -> tuple[bool, bool, int, int]:
+def _read_priority(partition: _Partition) -> tuple[bool, bool, int, int]:
     """Returns the sort key that decides which partition is read next.
 
     Idle partitions come first, then those that are costly to leave, then the lowest watermark. The cost is not checked
@@ -219,7 +219,7 @@ class _Partition:
         return self.file.records < cut.rows or self.file.unreadable < (cut.skips.unreadable if cut.skips else 0)
 
 
-class _Writing:
+class _CheckpointWriter:
     """A checkpoint that a worker writes in short time slices.
 
     Args:
@@ -228,12 +228,12 @@ class _Writing:
 
     def __init__(self, epoch: int, runs: Iterable[StateRun | None]) -> None:
         self.epoch = epoch
-        self._left = iter(runs)
+        self._remaining = iter(runs)
         self.runs: list[StateRun] = []
 
-    def go_on(self) -> bool:
+    def write_slice(self) -> bool:
         """Writes the next slice. Returns whether it was the last one."""
-        for run in self._left:
+        for run in self._remaining:
             if run is None:
                 return False
             self.runs.append(run)
@@ -297,7 +297,7 @@ class StreamWorker:
         # While there is no input: one reader per source, and the report to repeat until one of them signals a change.
         self._silent_files: dict[int, PartitionReader[Any]] = {}
         self._silent_report: Reported
-        self._writing: _Writing | None = None
+        self._writing: _CheckpointWriter | None = None
         self._findings = Findings(has_driver=False)
         # The counters of the current epoch
         self._counters = collections.Counter[str]()
@@ -325,7 +325,7 @@ class StreamWorker:
         stalled: tuple[str, ...] = ()
         unfinished = [partition for partition in self._partitions.values() if not partition.file.is_finished]
         if len(unfinished) > 1:
-            unfinished.sort(key=_turn_of)
+            unfinished.sort(key=_read_priority)
         for partition in unfinished:
             if self._bad.error or (has_read_chunk and partition.state != "idle"):
                 break
@@ -362,7 +362,7 @@ class StreamWorker:
         if self._may_idle:
             self._filtered_us = min([partition.quiet_us for partition in unfinished], default=0)
         # Tell the ledger when to end the epoch: at once to report counters, or not yet under a backlog.
-        due = TIME_MIN if self._has_counted(now_s) else self._graphs.due
+        due = TIME_MIN if self._has_counts_to_report(now_s) else self._graphs.due
         if self._limits and with_rows and not is_at_end:
             epoch_s = max([limit.epoch_s for limit in self._limits.values()])
             if now_s - self._counted_s < epoch_s:
@@ -401,7 +401,7 @@ class StreamWorker:
         quiet_s = time.monotonic() - self._empty_s if self._empty_s else 0.0
         return min(max(POLL_S, quiet_s / 50), POLL_MAX_S)
 
-    def _has_counted(self, now_s: float) -> bool:
+    def _has_counts_to_report(self, now_s: float) -> bool:
         """Returns whether the epoch should end so that late or skipped rows are reported; see :data:`COUNT_S`."""
         if not self._has_rows or now_s - self._counted_s < COUNT_S:
             return False
@@ -426,7 +426,7 @@ class StreamWorker:
 
     def handle(self, action: Action) -> Answer | None:
         """Performs an action of the ledger, and returns the reply, if the action has one."""
-        self._watch.turn(EXCHANGE if isinstance(action, Merge) else OPERATOR)
+        self._watch.switch_to(EXCHANGE if isinstance(action, Merge) else OPERATOR)
         self._silent_files = {}
         match action:
             case Assign(_, cut):
@@ -444,7 +444,7 @@ class StreamWorker:
                 self._bad.is_replaying = until is not None
                 if until is None:
                     return self._cut(epoch)
-                changes = [self._read_again(self._partitions[cut.name], cut) for cut in until]
+                changes = [self._replay_partition(self._partitions[cut.name], cut) for cut in until]
                 return self._cut(epoch)._replace(input_changes=tuple(filter(None, changes)))
             case Close():
                 with self._findings, self._bad:
@@ -456,29 +456,29 @@ class StreamWorker:
                     del self._unclosed[0]
                     return self._close_next()
             case Seal(_, epoch, is_urgent):
-                self._watch.turn(SNAPSHOT)
+                self._watch.switch_to(SNAPSHOT)
                 while self._writing is not None:  # finish a superseded checkpoint, and discard its reply
-                    self.write_on()
-                self._writing = _Writing(epoch, self._graphs.write(epoch))
-                sealed = self.write_on()
+                    self.continue_checkpoint()
+                self._writing = _CheckpointWriter(epoch, self._graphs.write(epoch))
+                sealed = self.continue_checkpoint()
                 while is_urgent and sealed is None:
-                    sealed = self.write_on()
+                    sealed = self.continue_checkpoint()
                 return sealed
         return None
 
     @property
     def is_writing(self) -> bool:
-        """Whether a checkpoint is in progress, so that :meth:`write_on` should be called regularly."""
+        """Whether a checkpoint is in progress, so that :meth:`continue_checkpoint` should be called regularly."""
         return self._writing is not None
 
-    def write_on(self) -> Sealed | None:
+    def continue_checkpoint(self) -> Sealed | None:
         """Writes any checkpoint in progress for about ``SLICES_S``. Returns the ledger's reply once it is complete."""
         writing = self._writing
         if writing is None:
             return None
-        self._watch.turn(SNAPSHOT)
+        self._watch.switch_to(SNAPSHOT)
         until_s = time.perf_counter() + SLICES_S
-        while not writing.go_on():
+        while not writing.write_slice():
             if time.perf_counter() >= until_s:
                 return None
         self._writing = None
@@ -499,9 +499,9 @@ class StreamWorker:
         entry = self._graphs.entries[partition.source]
         file = partition.file
         watch = self._watch
-        watch.turn(SOURCE)
+        watch.switch_to(SOURCE)
         partition.time.begin_read(entry, None if now_s == math.inf else now_s)
-        entry.turn(partition.own_name)
+        entry.switch_partition(partition.own_name)
         rows_before = file.rows
         records_before = file.records + file.unreadable
         bad = self._bad
@@ -515,7 +515,7 @@ class StreamWorker:
         with self._findings, bad:
             self._findings.file = partition.own_name
             try:
-                self._take(partition, entry, file.read(now_s))
+                self._feed_operators(partition, entry, file.read(now_s))
             except Halted:
                 assert bad.error is not None
             self._findings.file = ""
@@ -535,7 +535,7 @@ class StreamWorker:
                 return False
             old_state = partition.state
             partition.note_empty(file.clock_s())
-            if self._believe_last(partition) or partition.state != old_state:
+            if self._confirm_time_jump(partition) or partition.state != old_state:
                 self._changed[partition.cut.name] = partition
             return False
         future_rows, is_idle = partition.time.end_read(entry, file.clock_s(), was_idle=partition.state == "idle")
@@ -547,7 +547,7 @@ class StreamWorker:
         self._changed[partition.cut.name] = partition
         return True
 
-    def _take(self, partition: _Partition, entry: SourceEntry, batches: Iterable[Any]) -> None:
+    def _feed_operators(self, partition: _Partition, entry: SourceEntry, batches: Iterable[Any]) -> None:
         """Feeds batches to the operators. If a bad row must end the stream, stores the error and returns.
 
         Native windows process a batch so quickly that every call in this loop affects their throughput.
@@ -555,7 +555,7 @@ class StreamWorker:
         bad = self._bad
         file = partition.file
         take = entry.take
-        turn = self._watch.turn
+        turn = self._watch.switch_to
         name = partition.cut.name
         number = partition.cut.number
         retry = self._settings.skipping.retry
@@ -566,14 +566,14 @@ class StreamWorker:
             if is_careful:
                 if partition.history.known_offsets:
                     partition.history.renumber(bad.first, file.batch_offsets())
-                self._take_carefully(entry, batch, number)
+                self._feed_skipping_failures(entry, batch, number)
                 if retry and retry.partition == name and file.records >= retry.records:
                     bad.error = bad.error or retry.error  # the failure did not recur, so report the original
             else:
                 try:
                     take(batch, number, bad.first)
                 except MrcoreError as error:
-                    if bad.is_replaying or not is_of_row(error):
+                    if bad.is_replaying or not is_row_error(error):
                         raise
                     # Copy the error to drop its traceback, which would keep this worker's memory alive.
                     bad.error = copy.copy(error)
@@ -585,30 +585,30 @@ class StreamWorker:
             turn(SOURCE)
             bad.first = file.records
 
-    def _take_carefully(self, entry: SourceEntry, batch: Any, partition_number: int) -> None:
+    def _feed_skipping_failures(self, entry: SourceEntry, batch: Any, partition_number: int) -> None:
         """Feeds a batch to the operators, skipping the rows on which an expression fails, as far as allowed."""
         bad = self._bad
         start = 0
         if not entry.failing:
-            self._take_whole(entry, batch, partition_number, bad.first)
+            self._feed_batch(entry, batch, partition_number, bad.first)
             return
         for index, reason in (*entry.failing_rows(batch), (batch.rows, "")):
             if index > start:
-                self._take_whole(
+                self._feed_batch(
                     entry, entry.failing[0].rows_of(batch, start, index), partition_number, bad.first + start
                 )
             if bad.error or not reason or not bad.skip_failed(index, expression_error(reason), reason):
                 return
             start = index + 1
 
-    def _take_whole(self, entry: SourceEntry, batch: Any, partition_number: int, first: int) -> None:
+    def _feed_batch(self, entry: SourceEntry, batch: Any, partition_number: int, first: int) -> None:
         """Feeds a batch to the operators, and raises a bad row's error if the stream cannot stop before that row."""
         entry.take(batch, partition_number, first)
         # Another operator already has the rows after the bad row, so no offset is consistent.
         if self._bad.error and entry.is_forked:
             raise self._bad.error
 
-    def _believe_last(self, partition: _Partition) -> bool:
+    def _confirm_time_jump(self, partition: _Partition) -> bool:
         """Lets a silent partition's last row advance event time despite a large jump. Returns whether it did.
 
         A jump normally needs a second row to confirm it. None is coming, so the row's window would stay open. A row
@@ -627,7 +627,7 @@ class StreamWorker:
         partition.is_new = True
         return True
 
-    def _read_again(self, partition: _Partition, cut: PartitionCut) -> InputChange | None:
+    def _replay_partition(self, partition: _Partition, cut: PartitionCut) -> InputChange | None:
         """Replays a partition up to its journaled offsets. Returns how its input has changed since, or None."""
         file = partition.file
         missing_rows = 0
@@ -667,7 +667,9 @@ class StreamWorker:
         self._partitions = {
             name: partition for name, partition in self._partitions.items() if partition.state != "finished"
         }
-        counters_and_findings = self._counted([*self._counters.items(), *self._graphs.counters().items()])
+        counters_and_findings = self._take_counters_and_findings(
+            [*self._counters.items(), *self._graphs.counters().items()]
+        )
         self._counters.clear()
         self._changed = {}
         self._has_rows = False
@@ -692,44 +694,48 @@ class StreamWorker:
             latest[partition.source] = max(latest[partition.source], partition.time.times[0])
         return tuple(latest.items())
 
-    def _counted(self, counters: Iterable[tuple[str, int]]) -> tuple[tuple[tuple[str, int], ...], tuple[Finding, ...]]:
+    def _take_counters_and_findings(
+        self, counters: Iterable[tuple[str, int]]
+    ) -> tuple[tuple[tuple[str, int], ...], tuple[Finding, ...]]:
         """Returns ``counters`` extended by the new counts of skipped rows and findings, and the new findings."""
         findings = self._findings.take()
         finding_counters = findings and [(finding.kind.counter, finding.count) for finding in findings if finding.count]
         return (*counters, *self._bad.take_count(), *finding_counters), findings
 
-    def _close(self, action: Close) -> Laid | Staged:
+    def _close(self, action: Close) -> ExchangeWritten | Staged:
         """Stages an epoch's pass-through rows, and starts to close its stateful operators."""
         self._set_floor(action.watermark)
         self._closing = action
         self._unclosed = list(self._stateful_names)
-        self._watch.turn(SINK)
+        self._watch.switch_to(SINK)
         self._outputs = self._graphs.end_reading(action)
         self._exchange.begin_epoch()
         return self._close_next()
 
-    def _close_next(self) -> Laid | Staged:
+    def _close_next(self) -> ExchangeWritten | Staged:
         """Closes operators in order until one needs an exchange or all have emitted. Returns the reply to send."""
         action = self._closing
         while self._unclosed:
-            self._watch.turn(OPERATOR)
+            self._watch.switch_to(OPERATOR)
             closed = self._graphs.close_operator(self._unclosed[0], action)
             if self._settings.workers > 1 or action.parts > 1:
-                self._watch.turn(EXCHANGE)
-                parts = self._exchange.lay(closed, action.parts, self._graphs.operator(self._unclosed[0]).divide)
-                return Laid(self._settings.number, action.epoch, parts)
+                self._watch.switch_to(EXCHANGE)
+                parts = self._exchange.write_records(
+                    closed, action.parts, self._graphs.operator(self._unclosed[0]).divide
+                )
+                return ExchangeWritten(self._settings.number, action.epoch, parts)
             self._emit(0, [[strand] for strand in closed[0]])
             del self._unclosed[0]
         self._epoch = action.epoch + 1
         self._owes_counts = True
-        counters_and_findings = self._counted(self._graphs.counters().items())
+        counters_and_findings = self._take_counters_and_findings(self._graphs.counters().items())
         return Staged(self._settings.number, action.epoch, tuple(self._outputs), *counters_and_findings)
 
     def _emit(self, part: int, closed: Sequence[Sequence[Iterable[Any]]]) -> None:
         """Emits one part's rows of the operator being closed, from the records of all workers."""
         name = self._unclosed[0]
         # A keyed operator does its work while it emits. An aggregate is done by now, so its time counts for the sink.
-        self._watch.turn(OPERATOR if isinstance(self._program.named[name], Keyed) else SINK)
+        self._watch.switch_to(OPERATOR if isinstance(self._program.named[name], Keyed) else SINK)
         try:
             self._outputs += self._graphs.emit(name, self._closing.epoch, part, closed)
         except OverflowError as error:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from typing import Any, NamedTuple
 
-from mrcore.connectors.partitions import WorkerPlace
+from mrcore.connectors.partitions import OpenerContext
 from mrcore.storage.epochs.epoch_records import split_partition_name
 from mrcore.streaming.worker import bad_rows
 
@@ -34,7 +34,7 @@ class WorkerSources:
 
     Args:
         sources: the sources by number.
-        memory, is_remote, check: see :class:`mrcore.connectors.partitions.WorkerPlace`.
+        memory, is_remote, check: see :class:`mrcore.connectors.partitions.OpenerContext`.
         tell: sends a message to an enumerator. It gets the source's number, the message, and whether to wait for a
             reply.
 
@@ -56,7 +56,7 @@ class WorkerSources:
         self.openers = {}
         for number, rows in [(source.number, source.rows) for source in program.sources]:
             source, message_format = sources[number]
-            place = WorkerPlace(
+            place = OpenerContext(
                 rows, message_format, memory, len(sources), is_remote, functools.partial(tell, number), check, _skip
             )
             self.openers[number] = source.open_partitions(place)
@@ -81,7 +81,7 @@ class WorkerSources:
     def rest(self) -> None:
         """Lets each source do its housekeeping, at the end of an epoch or when there is no input."""
         for opener in self.openers.values():
-            opener.rest()
+            opener.on_pause()
 
     def close(self) -> None:
         for opener in self.openers.values():

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from mrcore.scheduler.stage import Stage
 
 
-EVENTS_BETWEEN = 16
+CHECK_INTERVAL_EVENTS = 16
 """The number of events between checks, because a check costs more than handling an event."""
 
 
@@ -38,12 +38,12 @@ class Bookkeeping(Law):
         self._events = 0
 
     def on_answered(self, event: Event, actions: Sequence[Action], now_ns: int) -> None:
-        """Checks the scheduler's consistency after every ``EVENTS_BETWEEN`` events."""
+        """Checks the scheduler's consistency after every ``CHECK_INTERVAL_EVENTS`` events."""
         self._events += 1
         coordinator = self.cluster.coordinator
-        if self._events % EVENTS_BETWEEN == 0 and coordinator is not None:
+        if self._events % CHECK_INTERVAL_EVENTS == 0 and coordinator is not None:
             for text in disagreements(coordinator.scheduler):
-                self.broken(text)
+                self.report_violation(text)
 
 
 def disagreements(scheduler: Scheduler) -> Iterator[str]:
@@ -52,13 +52,13 @@ def disagreements(scheduler: Scheduler) -> Iterator[str]:
     if core.actions or core.has_new_pending or core.newly_free:
         yield "actions or scheduling work from the last event were left unprocessed"
     for job in core.jobs.values():
-        yield from _of_job(core, job)
+        yield from _job_inconsistencies(core, job)
         if job.ledger.name not in core.working and any(stage.state != stages_of.COMPLETE for stage in job.stages):
             yield f"{job.ledger.name}: the job is treated as complete, but has an incomplete stage"
-    yield from _of_workers(core)
+    yield from _worker_inconsistencies(core)
 
 
-def _of_job(core: Core, job: Job) -> Iterator[str]:
+def _job_inconsistencies(core: Core, job: Job) -> Iterator[str]:
     """Yields a message for each inconsistency in a job and its stages."""
     attempts = [
         attempt for worker in core.workers.values() for attempt in worker.attempts.values() if attempt.stage.job is job
@@ -76,13 +76,13 @@ def _of_job(core: Core, job: Job) -> Iterator[str]:
         yield f"{job.ledger.name}: the count of unpublished outputs ({job.unpublished}) does not match the ledger"
     if not (job.finals or job.unpublished or job.ledger.options.hold):
         yield f"{job.ledger.name}: the job has all its outputs, but has not ended"
-    yield from _of_links(core, job)
+    yield from _link_inconsistencies(core, job)
     for stage in job.stages:
-        for text in _of_stage(core, stage):
+        for text in _stage_inconsistencies(core, stage):
             yield f"{job.ledger.name}/{stage.index}: {text}"
 
 
-def _of_links(core: Core, job: Job) -> Iterator[str]:
+def _link_inconsistencies(core: Core, job: Job) -> Iterator[str]:
     """Yields a message for each inconsistency in the dependencies between this job and other jobs."""
     links = 0
     for stage in job.stages:
@@ -99,7 +99,7 @@ def _of_links(core: Core, job: Job) -> Iterator[str]:
         yield f"{job.ledger.name}: the job counts {job.links} links to other jobs, but there are {links}"
 
 
-def _of_stage(core: Core, stage: Stage) -> Iterator[str]:
+def _stage_inconsistencies(core: Core, stage: Stage) -> Iterator[str]:
     """Yields a message for each mismatch between a stage's task states and its counters, queues and ledger."""
     states = Counter(stage.tasks)
     counts = {tasks_of.PENDING: stage.pending, tasks_of.COMMITTED: stage.committed, tasks_of.VANISHED: stage.vanished}
@@ -134,7 +134,7 @@ def _of_stage(core: Core, stage: Stage) -> Iterator[str]:
         yield "the stage is not open, although its inputs are complete"
 
 
-def _of_workers(core: Core) -> Iterator[str]:
+def _worker_inconsistencies(core: Core) -> Iterator[str]:
     """Yields a message for each inconsistency in the workers' attempts, resources and leases."""
     for name, worker in core.workers.items():
         for attempt in worker.attempts.values():

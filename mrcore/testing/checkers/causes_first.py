@@ -36,7 +36,7 @@ class CausesFirst(Law):
         stamp = self._stamp(process.host.name)
         self._begun[run.attempt] = stamp
         if stamp <= self._started[run.attempt]:
-            self.broken(
+            self.report_violation(
                 f"by its timestamps, {run.attempt} started on {process.name} before the coordinator assigned it"
             )
 
@@ -45,7 +45,9 @@ class CausesFirst(Law):
         if not isinstance(message, AttemptFinished | AttemptFailed):
             return
         if self._stamp(COORDINATOR) <= self._begun.get(message.attempt, 0):
-            self.broken(f"by its timestamps, the result of {message.attempt} arrived before it started on {worker}")
+            self.report_violation(
+                f"by its timestamps, the result of {message.attempt} arrived before it started on {worker}"
+            )
 
     def _stamp(self, machine: str) -> int:
         return self.cluster.context.clock_of(machine).stamp()

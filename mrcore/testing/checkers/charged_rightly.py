@@ -13,7 +13,7 @@ from mrcore.base.ids import FailureClass
 from mrcore.scheduler import events
 from mrcore.scheduler.actions import AppendJournal
 from mrcore.scheduler.records import AttemptCharged, JobAdmitted, JobEnded, OptionsChanged, RecordSkipped
-from mrcore.testing.checkers.model import Promise
+from mrcore.testing.checkers.model import ModelLaw
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -22,10 +22,10 @@ if TYPE_CHECKING:
     from mrcore.scheduler.actions import Action
     from mrcore.scheduler.records import Record
 
-_FREE = (FailureClass.CORRUPT_INPUT, FailureClass.CANCELLED, FailureClass.BAD_INPUT)
+_UNCHARGED_FAILURES = (FailureClass.CORRUPT_INPUT, FailureClass.CANCELLED, FailureClass.BAD_INPUT)
 
 
-class ChargedRightly(Promise):
+class ChargedRightly(ModelLaw):
     """Checks each failure that is charged to a task's retry limit against the event that caused it."""
 
     def __init__(self) -> None:
@@ -51,22 +51,26 @@ class ChargedRightly(Promise):
             return
         if isinstance(event, events.AttemptFailed):
             charged = [(charge.job, charge.stage, charge.task, charge.attempt) for charge in charges]
-            if event.failure in _FREE or charged != [event.attempt]:
-                self.broken(f"the failure {event} does not justify counting these attempts as failed: {charges}")
+            if event.failure in _UNCHARGED_FAILURES or charged != [event.attempt]:
+                self.report_violation(
+                    f"the failure {event} does not justify counting these attempts as failed: {charges}"
+                )
         elif isinstance(event, events.WorkerEnded):
             if event.cause is not events.EndCause.PROCESS_ENDED:
-                self.broken(
+                self.report_violation(
                     f"the worker's process did not die, but {event} caused these attempts to be counted as failed: "
                     f"{charges}"
                 )
         elif isinstance(event, events.TimePassed):
             jobs = self.model.jobs
             if unjustified := [charge for charge in charges if not jobs[charge.job].options.timeout_ns]:
-                self.broken(
+                self.report_violation(
                     f"attempts were counted as failed after a timeout, but their job has no time limit: {unjustified}"
                 )
         else:
-            self.broken(f"{event} is not a failure, but caused these attempts to be counted as failed: {charges}")
+            self.report_violation(
+                f"{event} is not a failure, but caused these attempts to be counted as failed: {charges}"
+            )
 
     def on_record_durable(self, record: Record) -> None:
         """Counts charges, and checks the reason for which a job failed."""
@@ -75,18 +79,20 @@ class ChargedRightly(Promise):
         elif isinstance(record, AttemptCharged):
             task = (record.job, record.stage, record.task)
             if (*task, record.attempt) in self._attempts:
-                self.broken(f"the same failed attempt was counted against its task's retry limit twice: {record}")
+                self.report_violation(
+                    f"the same failed attempt was counted against its task's retry limit twice: {record}"
+                )
             self._attempts.add((*task, record.attempt))
             self._charges[task] += 1
             self._records[(*task, record.record)] += bool(record.record)
         elif isinstance(record, RecordSkipped):
             self._charges[record.job, record.stage, record.task] = 0
             if self._records.pop((record.job, record.stage, record.task, record.record), 0) < 2:
-                self.broken(f"a record was skipped, although the task had not failed on it twice: {record}")
+                self.report_violation(f"a record was skipped, although the task had not failed on it twice: {record}")
         elif isinstance(record, JobEnded) and record.outcome == "failed":
             limit = self._attempts_max[record.job]
             is_exhausted = any(task[0] == record.job and count >= limit for task, count in self._charges.items())
             failed_twice = any(key[0] == record.job and count > 1 for key, count in self._records.items())
-            lost_input_job = self.model.jobs[record.job].misses_job()
+            lost_input_job = self.model.jobs[record.job].reads_ended_job()
             if not (is_exhausted or failed_twice or lost_input_job or record.job in self._bad_input):
-                self.broken(f"a job failed without a valid reason: {record}")
+                self.report_violation(f"a job failed without a valid reason: {record}")

@@ -7,17 +7,17 @@ forgot the attempt, its messages were delayed too long, or its lease expired fir
 from __future__ import annotations
 
 from mrcore.scheduler import events
-from mrcore.testing.checkers.model import Promise
+from mrcore.testing.checkers.model import ModelLaw
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.base.ids import AttemptId
-    from mrcore.testing.checkers.model import Run
+    from mrcore.testing.checkers.model import ActiveAttempt
     from mrcore.testing.stories.attempt import SimulatedAttempt
     from mrcore.testing.stories.worker_process import WorkerProcess
 
 
-class EndsHeard(Promise):
+class EndsHeard(ModelLaw):
     """Checks that a correct worker never drops an attempt's outcome before the scheduler has received it."""
 
     def __init__(self) -> None:
@@ -28,10 +28,10 @@ class EndsHeard(Promise):
         if not (process.plan.forgets or process.plan.is_zombie):
             self._begun[run.attempt] = process
 
-    def on_run_ended(self, run: Run, event: events.Event) -> None:
+    def on_run_ended(self, run: ActiveAttempt, event: events.Event) -> None:
         """Checks that an attempt deemed vanished is still running, or that its worker will resend the outcome."""
         is_vanished = isinstance(event, events.HeartbeatReceived) and not run.is_stopping
         process = self._begun.get(run.id) if is_vanished else None
         holds_lease = process is not None and process.alive and process.generation == run.worker.generation
         if process is not None and holds_lease and not process.remembers(run.id):
-            self.broken(f"{run.worker.name} ran {run.id}, and its outcome was never reported")
+            self.report_violation(f"{run.worker.name} ran {run.id}, and its outcome was never reported")

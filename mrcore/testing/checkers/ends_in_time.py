@@ -30,12 +30,16 @@ class EndsInTime(Law):
 
     def on_end(self, story: Story) -> None:
         """Checks that each job has ended, and that the client received the same outcome."""
-        reported_outcomes = {job: outcome for job, outcome, _ in story.cluster.node.told}
+        reported_outcomes = {job: outcome for job, outcome, _ in story.cluster.node.reported_outcomes}
         for plan in story.scenario.jobs:
             outcome = story.outcomes[plan.name]
             if not outcome:
-                self.broken(f"{plan.name} has not ended after {story.ended_ns / 1e9:.0f} s")
+                self.report_violation(f"{plan.name} has not ended after {story.ended_ns / 1e9:.0f} s")
             if outcome not in plan.outcomes and not (outcome == "failed" and self._has_ended_by_full_disk):
-                self.broken(f"{plan.name} ended as {outcome}, but the expected outcome is {' or '.join(plan.outcomes)}")
+                self.report_violation(
+                    f"{plan.name} ended as {outcome}, but the expected outcome is {' or '.join(plan.outcomes)}"
+                )
             if reported_outcomes.get(plan.name, outcome) != outcome:
-                self.broken(f"{plan.name} ended as {outcome}, but the client received {reported_outcomes[plan.name]}")
+                self.report_violation(
+                    f"{plan.name} ended as {outcome}, but the client received {reported_outcomes[plan.name]}"
+                )

@@ -40,9 +40,13 @@ class ExactCounters(Law):
                 sums.update(counters)
             actual = {name: count for name, count in coordinator.scheduler.ledger.jobs[job].counters.items() if count}
             if actual != (expected := {name: count for name, count in sums.items() if count}):
-                self.broken(f"{job}: the job's counters are {actual}, but its tasks' counters add up to {expected}")
+                self.report_violation(
+                    f"{job}: the job's counters are {actual}, but its tasks' counters add up to {expected}"
+                )
             if outcome == "succeeded":
                 deterministic = {name: count for name, count in actual.items() if not name.startswith(VARYING)}
                 oracle = {name: count for name, count in story.cluster.jobs[job].counters.items() if count}
                 if deterministic != oracle:
-                    self.broken(f"{job}: the job's counters are {deterministic}, but the reference run has {oracle}")
+                    self.report_violation(
+                        f"{job}: the job's counters are {deterministic}, but the reference run has {oracle}"
+                    )

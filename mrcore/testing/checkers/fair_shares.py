@@ -17,7 +17,7 @@ from mrcore.scheduler.records import OptionsChanged
 from mrcore.scheduler.stage import OPEN
 from mrcore.scheduler.task import PENDING
 from mrcore.scheduler.worker import LIVE
-from mrcore.testing.checkers.model import Promise
+from mrcore.testing.checkers.model import ModelLaw
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -27,56 +27,63 @@ if TYPE_CHECKING:
     from mrcore.scheduler.records import Record
     from mrcore.scheduler.scheduler import Scheduler
     from mrcore.scheduler.spec import StageSpec
-    from mrcore.testing.checkers.model import Run, Worker
+    from mrcore.testing.checkers.model import ActiveAttempt, Worker
 
 
-class FairShares(Promise):
+class FairShares(ModelLaw):
     """Records the jobs' shares whenever a slot is assigned, and compares them with the jobs left waiting."""
 
     def __init__(self) -> None:
         # For each slot assigned during this event: the job, the worker, its free capacity, and all jobs' shares.
-        self._given: list[tuple[str, Worker, tuple[int, int, int], dict[str, float]]] = []
+        self._assignments: list[tuple[str, Worker, tuple[int, int, int], dict[str, float]]] = []
         self._weights: dict[str, int] = {}  # each job's weight when it was last served
-        self._life: Scheduler | None = None
-        self._passed: dict[str, Counter[str]] = {}  # by waiting job: how often each other job was served instead
+        self._last_scheduler: Scheduler | None = None
+        # By waiting job: how often each other job was served instead.
+        self._overtaken_counts: dict[str, Counter[str]] = {}
 
     def on_decided(self, record: Record, event: events.Event) -> None:
         """Resets the count of a job's turns when its options, and so possibly its weight, change."""
         if isinstance(record, OptionsChanged):
-            for counts in self._passed.values():
+            for counts in self._overtaken_counts.values():
                 counts.pop(record.job, None)
 
-    def on_start(self, run: Run, action: StartAttempt) -> None:
+    def on_start(self, run: ActiveAttempt, action: StartAttempt) -> None:
         """Checks that the worker has the capacity and the build for an attempt, and records every job's share."""
         spec = self._spec(run)
-        capacity = self._room(run.worker)
+        capacity = self._free_capacity(run.worker)
         if not _fits(spec, capacity):
-            self.broken(f"an attempt exceeds the free (slots, memory, CPU) {capacity} of {run.worker.name}: {action}")
-        if not self._suits(run.id.job, run.worker):
-            self.broken(f"{run.worker.name} runs {run.worker.build}, but the job requires another build: {action}")
+            self.report_violation(
+                f"an attempt exceeds the free (slots, memory, CPU) {capacity} of {run.worker.name}: {action}"
+            )
+        if not self._has_required_build(run.id.job, run.worker):
+            self.report_violation(
+                f"{run.worker.name} runs {run.worker.build}, but the job requires another build: {action}"
+            )
         if not action.is_speculative:
             running = [(name, job) for name, job in self.model.jobs.items() if not job.is_over]
             if len(running) > 1:
                 shares = {name: job.running / job.options.weight for name, job in running}
-                self._given.append((run.id.job, run.worker, capacity, shares))
+                self._assignments.append((run.id.job, run.worker, capacity, shares))
 
     def on_settled(self, event: events.Event, actions: Sequence[Action]) -> None:
         """Checks that no job with a smaller share has a pending task that would have fitted an assigned slot."""
         is_tick = isinstance(event, events.TimePassed)
-        if not self._given and not is_tick:
+        if not self._assignments and not is_tick:
             return
-        if self._life is not self.model.scheduler:  # a restarted scheduler does not remember whose turn it is
-            self._life = self.model.scheduler
-            self._passed.clear()
+        if self._last_scheduler is not self.model.scheduler:  # a restarted scheduler does not remember whose turn it is
+            self._last_scheduler = self.model.scheduler
+            self._overtaken_counts.clear()
             self._weights.clear()
-        runnable = list(self._left())
-        for served_job, worker, capacity, shares in self._given:
-            self._passed.pop(served_job, None)
+        runnable = list(self._runnable_stages())
+        for served_job, worker, capacity, shares in self._assignments:
+            self._overtaken_counts.pop(served_job, None)
             self._weights[served_job] = self.model.jobs[served_job].options.weight
-            waiting = {name for name, spec in runnable if _fits(spec, capacity) and self._suits(name, worker)}
+            waiting = {
+                name for name, spec in runnable if _fits(spec, capacity) and self._has_required_build(name, worker)
+            }
             for name in sorted(waiting & shares.keys() - {served_job}):
                 if shares[name] < shares[served_job]:
-                    self.broken(
+                    self.report_violation(
                         f"{served_job} (share {shares[served_job]:g}) got a slot on {worker.name}, "
                         f"although {name} (share {shares[name]:g}) could have used it"
                     )
@@ -84,20 +91,20 @@ class FairShares(Promise):
                     self._check_turn(name, served_job)
         if is_tick:
             self._check_idle(runnable)
-        self._given.clear()
+        self._assignments.clear()
 
     def _check_turn(self, waiting_job: str, served_job: str) -> None:
         """Checks that a job does not overtake a job with an equal share more often than their weights allow."""
-        counts = self._passed.setdefault(waiting_job, Counter())
+        counts = self._overtaken_counts.setdefault(waiting_job, Counter())
         counts[served_job] += 1
         waiting_weight = self._weights.get(waiting_job, 1)
         served_weight = self._weights[served_job]
         if (counts[served_job] - 1) * waiting_weight > served_weight:
-            self.broken(
+            self.report_violation(
                 f"{served_job} was served {counts[served_job]} times while {waiting_job} waited with an equal share"
             )
 
-    def _left(self) -> Iterator[tuple[str, StageSpec]]:
+    def _runnable_stages(self) -> Iterator[tuple[str, StageSpec]]:
         """Yields the job name and spec of each stage that has a pending task able to start on any worker."""
         model = self.model
         for name, job in model.scheduler._core.jobs.items():
@@ -105,7 +112,7 @@ class FairShares(Promise):
                 if stage.pending and stage.state == OPEN and model.jobs[name].has_inputs(stage.index):
                     for task, state in enumerate(stage.tasks):
                         hosts = stage.spec.hosts and stage.spec.hosts[task]
-                        if state == PENDING and not hosts and (name, stage.index, task) not in model.kept:
+                        if state == PENDING and not hosts and (name, stage.index, task) not in model.excluded_workers:
                             yield name, stage.spec
                             break
 
@@ -114,18 +121,18 @@ class FairShares(Promise):
         workers = self.model.scheduler._core.workers
         for name, worker in self.model.workers.items():
             if name in workers and workers[name].state == LIVE and workers[name].generation == worker.generation:
-                capacity = self._room(worker)
+                capacity = self._free_capacity(worker)
                 for job, spec in runnable:
-                    if _fits(spec, capacity) and self._suits(job, worker):
-                        self.broken(
+                    if _fits(spec, capacity) and self._has_required_build(job, worker):
+                        self.report_violation(
                             f"{name} has free (slots, memory, CPU) {capacity}, but a task of {job} that fits was not "
                             "started"
                         )
 
-    def _suits(self, job: str, worker: Worker) -> bool:
+    def _has_required_build(self, job: str, worker: Worker) -> bool:
         return self.model.jobs[job].options.build in ("", worker.build)
 
-    def _room(self, worker: Worker) -> tuple[int, int, int]:
+    def _free_capacity(self, worker: Worker) -> tuple[int, int, int]:
         """Returns a worker's free slots, bytes of memory and milli-CPUs."""
         specs = [self._spec(run) for run in worker.runs.values()]
         return (
@@ -134,7 +141,7 @@ class FairShares(Promise):
             worker.cpu_milli - sum(spec.cpu_milli for spec in specs),
         )
 
-    def _spec(self, run: Run) -> StageSpec:
+    def _spec(self, run: ActiveAttempt) -> StageSpec:
         return self.model.jobs[run.id.job].specs[run.id.stage]
 
 

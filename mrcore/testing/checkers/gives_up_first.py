@@ -31,5 +31,5 @@ class GivesUpFirst(Law):
         for name in sorted(lost - self._lost):
             process = self.cluster.workers[name].process
             if process is not None and process.runs and not (process.plan.is_zombie or process.is_stalled):
-                self.broken(f"{name} is considered lost, but still runs {' '.join(map(str, process.runs))}")
+                self.report_violation(f"{name} is considered lost, but still runs {' '.join(map(str, process.runs))}")
         self._lost = lost

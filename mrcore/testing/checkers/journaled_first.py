@@ -92,4 +92,4 @@ class JournaledFirst(Law):
 
     def _check(self, is_journaled: bool, action: Action) -> None:
         if not is_journaled:
-            self.broken(f"an action was performed before its journal record was durable: {action}")
+            self.report_violation(f"an action was performed before its journal record was durable: {action}")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NoReturn
 
-from mrcore.testing.stories.story import Witness
+from mrcore.testing.stories.story import SimulationObserver
 
 
 class BrokenLawError(AssertionError):
@@ -21,9 +21,9 @@ class BrokenLawError(AssertionError):
         self.text = text
 
 
-class Law(Witness):
+class Law(SimulationObserver):
     """Checks one invariant during a simulation. The invariant is named after the subclass's module."""
 
-    def broken(self, text: str) -> NoReturn:
+    def report_violation(self, text: str) -> NoReturn:
         """Aborts the simulation by raising BrokenLawError with this invariant's name."""
         raise BrokenLawError(type(self).__module__.rpartition(".")[2], text)

@@ -18,12 +18,12 @@ from mrcore.testing.checkers.law import BrokenLawError, Law
 from mrcore.testing.checkers.limits_kept import LimitsKept
 from mrcore.testing.checkers.losers_cleared import LosersCleared
 from mrcore.testing.checkers.lost_for_a_reason import LostForAReason
-from mrcore.testing.checkers.model import Model, Promise
+from mrcore.testing.checkers.model import Model, ModelLaw
 from mrcore.testing.checkers.nothing_lost import NothingLost
 from mrcore.testing.checkers.options_followed import OptionsFollowed
 from mrcore.testing.checkers.replay import Replay
 from mrcore.testing.checkers.resumed_rightly import ResumedRightly
-from mrcore.testing.checkers.room import Room
+from mrcore.testing.checkers.room import WithinSlotLimit
 from mrcore.testing.checkers.same_output import SameOutput
 from mrcore.testing.checkers.slots_yielded import SlotsYielded
 from mrcore.testing.checkers.waits_kept import WaitsKept
@@ -45,13 +45,13 @@ LAWS: tuple[type[Law], ...] = (
     JournaledFirst,
     NothingLost,
     Replay,
-    Room,
+    WithinSlotLimit,
     SameOutput,
     ExactCounters,
     GivesUpFirst,
     CausesFirst,
 )
-PROMISES: tuple[type[Promise], ...] = (
+MODEL_LAWS: tuple[type[ModelLaw], ...] = (
     ChargedRightly,
     LimitsKept,
     WaitsKept,
@@ -73,7 +73,7 @@ def try_seed(seed: int, trace: Trace | None = None) -> Story:
         BrokenLawError: an invariant was violated, or the simulation raised any other exception.
     """
     try:
-        model_laws = [law() for law in PROMISES]
+        model_laws = [law() for law in MODEL_LAWS]
         return play(seed, [Model(model_laws), *model_laws, *(law() for law in LAWS)], trace)
     except BrokenLawError:
         raise

@@ -13,7 +13,7 @@ from mrcore.scheduler import events
 from mrcore.scheduler.actions import AppendJournal
 from mrcore.scheduler.failures import UNCOUNTED
 from mrcore.scheduler.records import AttemptCharged, JobEnded, RecordSkipped
-from mrcore.testing.checkers.model import Promise
+from mrcore.testing.checkers.model import ModelLaw
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -22,99 +22,109 @@ if TYPE_CHECKING:
     from mrcore.base.ids import AttemptId
     from mrcore.scheduler.actions import Action, CancelAttempt, StartAttempt
     from mrcore.scheduler.records import Record
-    from mrcore.testing.checkers.model import Run
+    from mrcore.testing.checkers.model import ActiveAttempt
 
-_FREE = (*UNCOUNTED, FailureClass.BAD_INPUT)
+_UNCHARGED_FAILURES = (*UNCOUNTED, FailureClass.BAD_INPUT)
 
 
-class LimitsKept(Promise):
+class LimitsKept(ModelLaw):
     """Predicts the charged failures, skipped records and job failures of each event, and checks the actions."""
 
     def __init__(self) -> None:
-        self._due: dict[AttemptId, None] = {}  # the attempts that the current event must charge
+        self._expected_charges: dict[AttemptId, None] = {}  # the attempts that the current event must charge
         # (job, the record to skip or the reason why the job must fail).
-        self._wanted: list[tuple[str, RecordSkipped | str]] = []
+        self._expected_effects: list[tuple[str, RecordSkipped | str]] = []
 
-    def on_run_ended(self, run: Run, event: events.Event) -> None:
+    def on_run_ended(self, run: ActiveAttempt, event: events.Event) -> None:
         """Expects an attempt to be charged to its task if it ended with a countable failure."""
         if run.is_stopping:
             return
-        failed = isinstance(event, events.AttemptFailed) and event.failure not in _FREE
+        failed = isinstance(event, events.AttemptFailed) and event.failure not in _UNCHARGED_FAILURES
         if failed or (isinstance(event, events.WorkerEnded) and event.cause is events.EndCause.PROCESS_ENDED):
-            self._due[run.id] = None
+            self._expected_charges[run.id] = None
 
-    def on_cancel(self, run: Run | None, action: CancelAttempt) -> None:
+    def on_cancel(self, run: ActiveAttempt | None, action: CancelAttempt) -> None:
         """Expects a charge for a timeout, and checks that the attempt really exceeded its time limit."""
         # Ignore a repeated cancellation.
         if action.reason is CancelReason.TIMED_OUT and not (run is not None and run.is_stopping):
-            self._due[action.attempt] = None
-            if run is None or self._silent_ns(run) <= self.model.jobs[run.id.job].options.timeout_ns:
-                self.broken(f"an attempt was timed out before it exceeded its time limit: {action}")
+            self._expected_charges[action.attempt] = None
+            if run is None or self._stalled_ns(run) <= self.model.jobs[run.id.job].options.timeout_ns:
+                self.report_violation(f"an attempt was timed out before it exceeded its time limit: {action}")
             if not run.worker.is_present:
-                self.broken(
+                self.report_violation(
                     "an attempt was timed out while its worker was disconnected and could not report progress: "
                     f"{action}"
                 )
 
-    def on_start(self, run: Run, action: StartAttempt) -> None:
+    def on_start(self, run: ActiveAttempt, action: StartAttempt) -> None:
         """Checks that a new attempt is given all the records that it must skip."""
         skipped = self.model.jobs[run.id.job].skipped.get(run.id[:3], [])
         if sorted(action.skip) != sorted(skipped):
-            self.broken(f"an attempt must skip the records {skipped}, but was started as {action}")
+            self.report_violation(f"an attempt must skip the records {skipped}, but was started as {action}")
 
     def on_decided(self, record: Record, event: events.Event) -> None:
         """Checks that a charged failure was expected, and predicts the resulting skip or job failure."""
         if not isinstance(record, AttemptCharged):
             return
         task = (record.job, record.stage, record.task)
-        if self._due.pop((*task, record.attempt), self) is self:  # type: ignore[call-overload]
-            self.broken(f"an attempt was counted against its task's retry limit without a countable failure: {record}")
+        if self._expected_charges.pop((*task, record.attempt), self) is self:  # type: ignore[call-overload]
+            self.report_violation(
+                f"an attempt was counted against its task's retry limit without a countable failure: {record}"
+            )
         job = self.model.jobs[record.job]
         if record.record and job.charged[task, record.record] > 1:
             if job.skips < job.options.skip_bad_max:
-                self._wanted.append((record.job, RecordSkipped(*task, record.record)))
+                self._expected_effects.append((record.job, RecordSkipped(*task, record.record)))
                 return
             if isinstance(event, events.AttemptFailed) and event.failure is FailureClass.USER_CODE:
-                self._wanted.append((record.job, f"{task} failed twice on a record, and no more may be skipped"))
+                self._expected_effects.append(
+                    (record.job, f"{task} failed twice on a record, and no more may be skipped")
+                )
                 return
         if job.failures[task] >= job.options.attempts_max:
-            self._wanted.append((record.job, f"{task} failed {job.failures[task]} times"))
+            self._expected_effects.append((record.job, f"{task} failed {job.failures[task]} times"))
 
     def on_settled(self, event: events.Event, actions: Sequence[Action]) -> None:
         """Checks that the actions include all expected charges, skips and job failures, and no others."""
         if isinstance(event, events.TimePassed):
-            self._check_silence()
+            self._check_timeouts()
         if not actions:
             return
         records = [action.record for action in actions if isinstance(action, AppendJournal)]
         ended = {record.job: record for record in records if isinstance(record, JobEnded)}
-        for attempt in self._due:
+        for attempt in self._expected_charges:
             if attempt.job not in ended:
-                self.broken(f"attempt {attempt} failed, but was not counted against its task's retry limit: {event}")
-        for job, effect in self._wanted:
+                self.report_violation(
+                    f"attempt {attempt} failed, but was not counted against its task's retry limit: {event}"
+                )
+        for job, effect in self._expected_effects:
             if (effect not in records) if isinstance(effect, RecordSkipped) else (job not in ended):
-                self.broken(f"{job} should have skipped a record or failed, but did not: {effect}")
-        expected_effects = [effect for _, effect in self._wanted]
-        failing_jobs = {job for job, effect in self._wanted if isinstance(effect, str)}
+                self.report_violation(f"{job} should have skipped a record or failed, but did not: {effect}")
+        expected_effects = [effect for _, effect in self._expected_effects]
+        failing_jobs = {job for job, effect in self._expected_effects if isinstance(effect, str)}
         if isinstance(event, events.AttemptFailed) and event.failure is FailureClass.DISK_FULL:
             failing_jobs.add(event.attempt.job)
         for record in records:
             if isinstance(record, RecordSkipped) and record not in expected_effects:
-                self.broken(f"a record was skipped without a valid reason: {record}")
+                self.report_violation(f"a record was skipped without a valid reason: {record}")
         if any(isinstance(record, AttemptCharged) for record in records):
             for job, record in ended.items():
-                if record.outcome == "failed" and job not in failing_jobs and not self.model.jobs[job].misses_job():
-                    self.broken(f"a job failed before its task had used up its attempts: {record}")
-        self._due.clear()
-        self._wanted.clear()
+                if (
+                    record.outcome == "failed"
+                    and job not in failing_jobs
+                    and not self.model.jobs[job].reads_ended_job()
+                ):
+                    self.report_violation(f"a job failed before its task had used up its attempts: {record}")
+        self._expected_charges.clear()
+        self._expected_effects.clear()
 
-    def _silent_ns(self, run: Run) -> int:
+    def _stalled_ns(self, run: ActiveAttempt) -> int:
         """Returns how long an attempt has made no progress while its inputs were available."""
         model = self.model
         (job, stage, _, _) = run.id
         return model.now_ns - max(run.progress_ns, model.jobs[job].opened_ns[stage])
 
-    def _check_silence(self) -> None:
+    def _check_timeouts(self) -> None:
         """Checks that no attempt still runs that had exceeded its timeout at the scheduler's last check."""
         config = self.cluster.scenario.config
         jobs = self.model.jobs
@@ -124,9 +134,9 @@ class LimitsKept(Promise):
             timeout_ns = job.options.timeout_ns
             if not timeout_ns or run.is_stopping or not run.worker.is_present or not job.has_inputs(run.id.stage):
                 continue
-            stalled_ns = min(self._silent_ns(run), self.model.now_ns - job.changed_ns)
+            stalled_ns = min(self._stalled_ns(run), self.model.now_ns - job.changed_ns)
             if stalled_ns > timeout_ns + slack_ns:
-                self.broken(
+                self.report_violation(
                     f"{run.id} still runs after {stalled_ns:,} ns without progress, but its timeout is "
                     f"{timeout_ns:,} ns"
                 )

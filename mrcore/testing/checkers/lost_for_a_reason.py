@@ -13,7 +13,7 @@ from mrcore.scheduler import events
 from mrcore.scheduler.actions import RevokeLease, StartAttempt
 from mrcore.scheduler.records import OutputLost
 from mrcore.scheduler.worker import LIVE, LOST
-from mrcore.testing.checkers.model import Promise
+from mrcore.testing.checkers.model import ModelLaw
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from mrcore.scheduler.records import Record
 
 
-class LostForAReason(Promise):
+class LostForAReason(ModelLaw):
     """Checks each lost output against the fetch failures and expired leases that justify it."""
 
     def __init__(self) -> None:
@@ -54,26 +54,28 @@ class LostForAReason(Promise):
         lost = self._lost
         self._lost = []
         is_accepted = not any(isinstance(action, RevokeLease) for action in actions)
-        is_unreachable = is_accepted and isinstance(event, events.FetchFailed) and self._serves_nobody(event)
+        is_unreachable = is_accepted and isinstance(event, events.FetchFailed) and self._record_fetch_failure(event)
         for holder, record in lost:
             if isinstance(event, events.FetchFailed):
                 is_failed_output = event.output == (record.job, record.stage, record.task, record.attempt)
                 if not is_failed_output and not (is_unreachable and holder == self._holder):
-                    self.broken(f"a failed fetch caused the loss of an unrelated output: {event} led to {record}")
+                    self.report_violation(
+                        f"a failed fetch caused the loss of an unrelated output: {event} led to {record}"
+                    )
             elif not isinstance(event, events.TimePassed) or not self._is_lost(holder):
-                self.broken(
+                self.report_violation(
                     f"an output was declared lost without a failed fetch or an expired lease: {event} led to {record}"
                 )
         if is_unreachable:
-            self._check_given_up(self._holder)
+            self._check_outputs_dropped(self._holder)
             self._check_avoided(actions)
         if isinstance(event, events.TimePassed):
             lost_workers = set(self.model.scheduler._core.lost)
             for holder in sorted(lost_workers - self._gone):
-                self._check_given_up(holder)
+                self._check_outputs_dropped(holder)
             self._gone = lost_workers
 
-    def _serves_nobody(self, event: events.FetchFailed) -> bool:
+    def _record_fetch_failure(self, event: events.FetchFailed) -> bool:
         """Records a failed fetch, and returns whether the reports now show that the output's worker is unreachable."""
         model = self.model
         holder = self._holder
@@ -91,13 +93,13 @@ class LostForAReason(Promise):
             self._reports = [report for report in self._reports if report[1] != holder] + holder_reports[-1:]
         return is_unreachable
 
-    def _check_given_up(self, holder: str) -> None:
+    def _check_outputs_dropped(self, holder: str) -> None:
         """Checks that no output held only by this worker still counts as available."""
         scheduler = self.model.scheduler
         number = scheduler.ledger.holder_number(holder)
         for name, job in scheduler._core.jobs.items():
             if number is not None and any(number in stage.ledger.holders for stage in job.stages):
-                self.broken(f"{holder} is unreachable, but outputs of {name} still count as available")
+                self.report_violation(f"{holder} is unreachable, but outputs of {name} still count as available")
 
     def _check_avoided(self, actions: Sequence[Action]) -> None:
         """Checks that an unreachable worker gets no work if another worker could take it."""
@@ -107,7 +109,7 @@ class LostForAReason(Promise):
         eligible = [name for name, worker in workers.items() if worker.state == LIVE and worker.build == build]
         gets_work = any(isinstance(action, StartAttempt) and action.worker == holder for action in actions)
         if set(eligible) - {holder} and gets_work:
-            self.broken(f"{holder} is unreachable, but is given work")
+            self.report_violation(f"{holder} is unreachable, but is given work")
 
     def _is_lost(self, holder: str) -> bool:
         worker = self.model.scheduler._core.workers.get(holder)

@@ -4,7 +4,7 @@ A :class:`Model` computes which worker runs which attempt, how long each failed 
 count. The only scheduler state that it reads is whether a worker's lease has expired. After a crash it rebuilds itself
 from the durable records, as a new coordinator does.
 
-A :class:`Promise` is an invariant checker that consults the model. For each event, the model calls it in the
+A :class:`ModelLaw` is an invariant checker that consults the model. For each event, the model calls it in the
 scheduler's order: first for the attempts that the event ended, then for each action.
 """
 
@@ -25,7 +25,7 @@ from mrcore.scheduler.records import (
 )
 from mrcore.scheduler.worker import LOST
 from mrcore.testing.checkers.law import Law
-from mrcore.testing.stories.story import Witness, overridden
+from mrcore.testing.stories.story import SimulationObserver, overridden
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -56,7 +56,7 @@ class Worker:
     """
 
     __slots__ = (
-        "build", "cpu_milli", "generation", "heard_ns", "host", "is_gone", "is_present", "keeps_outputs",
+        "build", "cpu_milli", "generation", "last_heartbeat_ns", "host", "is_gone", "is_present", "keeps_outputs",
         "memory_bytes", "name", "resumed", "runs", "slots",
     )  # fmt: skip
 
@@ -70,13 +70,13 @@ class Worker:
         self.keeps_outputs = event.keeps_outputs
         self.generation = 0  # 0 until the lease is granted
         self.resumed = event.resumes
-        self.heard_ns = now_ns
+        self.last_heartbeat_ns = now_ns
         self.is_present = True
         self.is_gone = False
-        self.runs: dict[AttemptId, Run] = {}
+        self.runs: dict[AttemptId, ActiveAttempt] = {}
 
 
-class Run:
+class ActiveAttempt:
     """An attempt that holds a slot."""
 
     __slots__ = (
@@ -92,7 +92,7 @@ class Run:
         self.progress_ns = now_ns
         self.progress_bytes = 0
 
-    def list(self, progress_bytes: int, now_ns: int) -> None:
+    def record_progress(self, progress_bytes: int, now_ns: int) -> None:
         """Records that the worker reported this attempt as running, with its progress."""
         self.listed_ns = now_ns
         if progress_bytes > self.progress_bytes:
@@ -132,7 +132,7 @@ class Job:
         """Returns whether all inputs of a stage are committed."""
         return all(len(job.committed[source]) == job.specs[source].tasks for job, source in self.sources[stage])
 
-    def misses_job(self) -> bool:
+    def reads_ended_job(self) -> bool:
         """Returns whether this job reads from another job that has ended."""
         return any(job.is_over for sources in self.sources for job, _ in sources if job is not self)
 
@@ -142,7 +142,7 @@ class Job:
         return sum(map(len, self.skipped.values()))
 
 
-class Promise(Law):
+class ModelLaw(Law):
     """An invariant checker that the model calls for each step of the scheduler's response to an event.
 
     During a call, the model reflects all earlier steps.
@@ -150,16 +150,16 @@ class Promise(Law):
 
     model: Model
 
-    def on_run_ended(self, run: Run, event: events.Event) -> None:
+    def on_run_ended(self, run: ActiveAttempt, event: events.Event) -> None:
         """Called when the event has ended an attempt, which no longer holds a slot."""
 
-    def on_start(self, run: Run, action: StartAttempt) -> None:
+    def on_start(self, run: ActiveAttempt, action: StartAttempt) -> None:
         """Called when an attempt is started, before it is added to the model."""
 
-    def on_resume(self, run: Run, action: ResumeAttempt) -> None:
+    def on_resume(self, run: ActiveAttempt, action: ResumeAttempt) -> None:
         """Called when an attempt resumes under a new generation. An adopted attempt is not in the model yet."""
 
-    def on_cancel(self, run: Run | None, action: CancelAttempt) -> None:
+    def on_cancel(self, run: ActiveAttempt | None, action: CancelAttempt) -> None:
         """Called when an attempt is cancelled. ``run`` is None if the attempt holds no slot."""
 
     def on_decided(self, record: Record, event: events.Event) -> None:
@@ -169,7 +169,7 @@ class Promise(Law):
         """Called after all of the scheduler's actions for an event have been processed."""
 
 
-class Model(Witness):
+class Model(SimulationObserver):
     """Tracks the state that the scheduler should have, independently of the scheduler's own data structures.
 
     Args:
@@ -180,21 +180,21 @@ class Model(Witness):
         now_ns: the time of the current event.
         jobs, workers: by name; the jobs are in admission order.
         runs: the attempts that hold a slot, by ID.
-        of_task: each task's running attempts that have not been cancelled.
+        attempts_by_task: each task's running attempts that have not been cancelled.
         waits: for each failed task, the end of its backoff.
-        kept: for each failed task, the workers that it must avoid, and until when.
+        excluded_workers: for each failed task, the workers that it must avoid, and until when.
         spent: the attempts whose failure was charged, or whose output was lost.
     """
 
-    def __init__(self, promises: Sequence[Promise]) -> None:
+    def __init__(self, promises: Sequence[ModelLaw]) -> None:
         for checker in promises:
             checker.model = self
-        self._on_run_ended = overridden(promises, Promise, "on_run_ended")
-        self._on_start = overridden(promises, Promise, "on_start")
-        self._on_resume = overridden(promises, Promise, "on_resume")
-        self._on_cancel = overridden(promises, Promise, "on_cancel")
-        self._on_decided = overridden(promises, Promise, "on_decided")
-        self._on_settled = overridden(promises, Promise, "on_settled")
+        self._on_run_ended = overridden(promises, ModelLaw, "on_run_ended")
+        self._on_start = overridden(promises, ModelLaw, "on_start")
+        self._on_resume = overridden(promises, ModelLaw, "on_resume")
+        self._on_cancel = overridden(promises, ModelLaw, "on_cancel")
+        self._on_decided = overridden(promises, ModelLaw, "on_decided")
+        self._on_settled = overridden(promises, ModelLaw, "on_settled")
 
     def on_recovered(self, recovery: Recovery, scheduler: Scheduler) -> None:
         """Rebuilds the model from the durable records, as the new coordinator does."""
@@ -202,12 +202,12 @@ class Model(Witness):
         self.now_ns = 0
         self.jobs: dict[str, Job] = {}
         self.workers: dict[str, Worker] = {}
-        self.runs: dict[AttemptId, Run] = {}
-        self.of_task: dict[Task, list[Run]] = {}
+        self.runs: dict[AttemptId, ActiveAttempt] = {}
+        self.attempts_by_task: dict[Task, list[ActiveAttempt]] = {}
         self.waits: dict[Task, int] = {}
-        self.kept: dict[Task, dict[str, int]] = {}
+        self.excluded_workers: dict[Task, dict[str, int]] = {}
         self.spent: set[tuple[str, int, int, int]] = set()
-        self._ended: dict[AttemptId, Run] = {}  # the attempts that the current event ended
+        self._ended: dict[AttemptId, ActiveAttempt] = {}  # the attempts that the current event ended
         for record in self.cluster.node.history:
             self._apply(record)
 
@@ -220,14 +220,14 @@ class Model(Witness):
             for callback in self._on_run_ended:
                 callback(run, event)
         for action in actions:
-            self._hear(action, event)
+            self._apply_action(action, event)
         if actions or isinstance(event, events.TimePassed | events.JobSubmitted):
             for callback in self._on_settled:
                 callback(event, actions)
 
     # Attempts that end
 
-    def _ended_by(self, event: events.Event, actions: Sequence[Action]) -> list[Run]:
+    def _ended_by(self, event: events.Event, actions: Sequence[Action]) -> list[ActiveAttempt]:
         """Applies an event to the workers' state, and returns the attempts that the event ends."""
         if isinstance(event, events.TimePassed):
             actual_workers = self.scheduler._core.workers
@@ -258,52 +258,52 @@ class Model(Witness):
         run = worker.runs.get(event.attempt)  # type: ignore[attr-defined]
         return [run] if run is not None else []
 
-    def _unlisted(self, worker: Worker, event: events.HeartbeatReceived) -> list[Run]:
+    def _unlisted(self, worker: Worker, event: events.HeartbeatReceived) -> list[ActiveAttempt]:
         """Applies a heartbeat, and returns the attempts that the worker has not listed for a whole lease period."""
-        worker.heard_ns = self.now_ns
+        worker.last_heartbeat_ns = self.now_ns
         if not worker.runs:
             return []
         for name, progress_bytes in event.running:
             run = worker.runs.get(name)
             if run is not None:
-                run.list(progress_bytes, self.now_ns)
+                run.record_progress(progress_bytes, self.now_ns)
         cutoff_ns = self.now_ns - self.cluster.scenario.config.lease_ns
         return [run for run in worker.runs.values() if run.listed_ns <= cutoff_ns]
 
-    def _end(self, run: Run) -> None:
+    def _end(self, run: ActiveAttempt) -> None:
         """Removes an ended attempt from the model, freeing its slot."""
         run.worker.runs.pop(run.id, None)
         self.runs.pop(run.id, None)
         self.jobs[run.id.job].running -= 1
         self._stop(run)
 
-    def _stop(self, run: Run) -> None:
+    def _stop(self, run: ActiveAttempt) -> None:
         """Detaches an attempt from its task. It may still hold its slot, but its result will not count."""
-        twins = self.of_task.get(run.id[:3], [])
+        twins = self.attempts_by_task.get(run.id[:3], [])
         if run in twins:
             twins.remove(run)
             if not twins:
-                del self.of_task[run.id[:3]]
+                del self.attempts_by_task[run.id[:3]]
 
     # Actions
 
-    def _hear(self, action: Action, event: events.Event) -> None:
+    def _apply_action(self, action: Action, event: events.Event) -> None:
         """Applies one scheduler action to the model, and calls the checkers for it."""
         if isinstance(action, AppendJournal):
             record = action.record
             self._apply(record)
             if isinstance(record, AttemptCharged):
-                self._wait(record)
+                self._start_backoff(record)
             for callback in self._on_decided:
                 callback(record, event)
         elif isinstance(action, StartAttempt):
             worker = self.workers[action.worker]
-            run = Run(action.attempt, worker, self.now_ns, action.is_speculative)
+            run = ActiveAttempt(action.attempt, worker, self.now_ns, action.is_speculative)
             for callback in self._on_start:
                 callback(run, action)
             self.runs[run.id] = run
             worker.runs[run.id] = run
-            self.of_task.setdefault(run.id[:3], []).append(run)
+            self.attempts_by_task.setdefault(run.id[:3], []).append(run)
             self.jobs[run.id.job].running += 1
             self.waits.pop(run.id[:3], None)
         elif isinstance(action, ResumeAttempt):
@@ -323,18 +323,18 @@ class Model(Witness):
         """Moves an attempt to its worker's new generation, or adopts one that an earlier coordinator started."""
         worker = self.workers[action.worker]
         existing = self.runs.get(action.attempt)
-        run = existing or Run(action.attempt, worker, self.now_ns)
+        run = existing or ActiveAttempt(action.attempt, worker, self.now_ns)
         for callback in self._on_resume:
             callback(run, action)
         if existing is None:
             self.runs[run.id] = run
-            self.of_task.setdefault(run.id[:3], []).append(run)
+            self.attempts_by_task.setdefault(run.id[:3], []).append(run)
             self.jobs[run.id.job].running += 1
         else:
-            run.progress_ns = min(run.progress_ns + self.now_ns - run.worker.heard_ns, self.now_ns)
+            run.progress_ns = min(run.progress_ns + self.now_ns - run.worker.last_heartbeat_ns, self.now_ns)
         run.worker = worker
         worker.runs[run.id] = run
-        run.list(dict(event.running)[run.id], self.now_ns)
+        run.record_progress(dict(event.running)[run.id], self.now_ns)
 
     def _apply(self, record: Record) -> None:
         """Applies a journal record to the model's jobs."""
@@ -375,13 +375,13 @@ class Model(Witness):
         task = (record.job, record.stage, record.task)
         job.holders[task] = record.holder
         self.waits.pop(task, None)
-        self.kept.pop(task, None)
+        self.excluded_workers.pop(task, None)
         if len(job.committed[record.stage]) == job.specs[record.stage].tasks:
             for reader, stage in job.readers[record.stage]:
                 if reader.has_inputs(stage):
                     reader.opened_ns[stage] = self.now_ns
 
-    def _wait(self, record: AttemptCharged) -> None:
+    def _start_backoff(self, record: AttemptCharged) -> None:
         """Starts a failed task's exponential backoff, and excludes its worker for one further lease period."""
         task = (record.job, record.stage, record.task)
         name = (*task, record.attempt)
@@ -389,7 +389,9 @@ class Model(Witness):
         job = self.jobs[record.job]
         options = job.options
         until_ns = self.now_ns + min(options.backoff_ns * 2 ** min(job.failures[task] - 1, 32), options.backoff_ns_max)
-        if task not in self.of_task:
+        if task not in self.attempts_by_task:
             self.waits[task] = until_ns
         if run is not None:
-            self.kept.setdefault(task, {})[run.worker.name] = until_ns + self.cluster.scenario.config.lease_ns
+            self.excluded_workers.setdefault(task, {})[run.worker.name] = (
+                until_ns + self.cluster.scenario.config.lease_ns
+            )

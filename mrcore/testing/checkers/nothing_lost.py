@@ -47,14 +47,14 @@ class NothingLost(Law):
         jobs = coordinator.scheduler.ledger.jobs
         for name, outcome in self._ended.items():
             if name not in jobs or jobs[name].outcome != outcome:
-                self.broken(f"{name} had ended, but the new coordinator did not recover its outcome")
+                self.report_violation(f"{name} had ended, but the new coordinator did not recover its outcome")
         for name in sorted(self._running):
             if name not in jobs:
-                self.broken(f"{name} was admitted, but the new coordinator did not recover it")
+                self.report_violation(f"{name} was admitted, but the new coordinator did not recover it")
         for (job, stage, task), attempt in self._committed.items():
             if job in self._running and jobs[job].stages[stage].attempts[task] != attempt:
                 recovered_attempt = jobs[job].stages[stage].attempts[task]
-                self.broken(
+                self.report_violation(
                     f"{job}.{stage}.{task}.{attempt} was committed, but the new coordinator recovered attempt "
                     f"{recovered_attempt}"
                 )
@@ -66,7 +66,7 @@ class NothingLost(Law):
         for action in actions:
             if isinstance(action, StartAttempt):
                 if action.attempt[:3] in self._decided:
-                    self.broken(f"{action.attempt} was started, although its task already has an output")
+                    self.report_violation(f"{action.attempt} was started, although its task already has an output")
             elif isinstance(action, AppendJournal):
                 record = action.record
                 if isinstance(record, AttemptCommitted):
@@ -82,4 +82,6 @@ class NothingLost(Law):
                 published = set(story.published(job))
                 finals = {(spec.stage, spec.task) for stage in stages for spec in stage if spec.is_final}
                 if finals != published:
-                    self.broken(f"{job}: the published outputs are {sorted(published)}, expected {sorted(finals)}")
+                    self.report_violation(
+                        f"{job}: the published outputs are {sorted(published)}, expected {sorted(finals)}"
+                    )

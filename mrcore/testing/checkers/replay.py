@@ -43,19 +43,19 @@ class Replay(Law):
             self._compare(coordinator.scheduler.ledger, "at the end")
 
     def _compare(self, ledger: Ledger, when: str) -> None:
-        if _plain(ledger) != _plain(self._ledger):
-            self.broken(f"the ledger {when} differs from the result of replaying the journal")
+        if _comparable_form(ledger) != _comparable_form(self._ledger):
+            self.report_violation(f"the ledger {when} differs from the result of replaying the journal")
 
 
-def _plain(state: Any) -> Any:
+def _comparable_form(state: Any) -> Any:
     """Returns the public, durable fields of a ledger as nested lists and pairs, preserving their order."""
     if isinstance(state, dict):
-        return [(key, _plain(value)) for key, value in state.items()]
+        return [(key, _comparable_form(value)) for key, value in state.items()]
     if isinstance(state, list):
-        return [_plain(value) for value in state]
+        return [_comparable_form(value) for value in state]
     if isinstance(state, array):
         return state.tolist()
     if hasattr(state, "__slots__"):
         names = [name for name in state.__slots__ if not name.startswith("_") and name != "published"]
-        return [(name, _plain(getattr(state, name))) for name in names]
+        return [(name, _comparable_form(getattr(state, name))) for name in names]
     return state

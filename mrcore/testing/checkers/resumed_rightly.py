@@ -9,7 +9,7 @@ from __future__ import annotations
 from mrcore.scheduler import events
 from mrcore.scheduler.actions import CancelAttempt, ResumeAttempt, StartAttempt
 from mrcore.scheduler.worker import LIFE_SHIFT
-from mrcore.testing.checkers.model import Promise
+from mrcore.testing.checkers.model import ModelLaw
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -17,31 +17,31 @@ if TYPE_CHECKING:
 
     from mrcore.base.ids import AttemptId
     from mrcore.scheduler.actions import Action
-    from mrcore.testing.checkers.model import Run
+    from mrcore.testing.checkers.model import ActiveAttempt
 
 
-class ResumedRightly(Promise):
+class ResumedRightly(ModelLaw):
     """Checks the scheduler's response to each registration that lists running attempts."""
 
-    def on_run_ended(self, run: Run, event: events.Event) -> None:
+    def on_run_ended(self, run: ActiveAttempt, event: events.Event) -> None:
         """Checks that an attempt is not declared lost if its worker reconnected with it in time."""
         if not isinstance(event, events.WorkerRegistered) or run.id not in dict(event.running):
             return
         if event.resumes in (run.worker.generation, run.worker.resumed):
-            self.broken(f"{run.worker.name} still runs {run.id}, but it is considered lost")
+            self.report_violation(f"{run.worker.name} still runs {run.id}, but it is considered lost")
 
-    def on_resume(self, run: Run, action: ResumeAttempt) -> None:
+    def on_resume(self, run: ActiveAttempt, action: ResumeAttempt) -> None:
         """Checks that a resumed attempt gets all inputs, and is adopted only if its task has no attempt or output."""
         job = self.model.jobs[run.id.job]
         input_count = sum(len(self.model.scheduler.outputs(part)) for part in action.inputs)
         if not run.is_stopping and input_count < sum(
             len(other.committed[read]) for other, read in job.sources[run.id.stage]
         ):
-            self.broken(f"a resumed attempt was not given all of its committed inputs: {action}")
+            self.report_violation(f"a resumed attempt was not given all of its committed inputs: {action}")
         if run.id not in self.model.runs and (
-            job.is_over or run.id[:3] in self.model.of_task or run.id.task in job.committed[run.id.stage]
+            job.is_over or run.id[:3] in self.model.attempts_by_task or run.id.task in job.committed[run.id.stage]
         ):
-            self.broken(f"an attempt was adopted, although its task does not need it: {action}")
+            self.report_violation(f"an attempt was adopted, although its task does not need it: {action}")
 
     def on_settled(self, event: events.Event, actions: Sequence[Action]) -> None:
         """Checks that each attempt in a registration is resumed, is cancelled, or is already committed."""
@@ -53,15 +53,19 @@ class ResumedRightly(Promise):
         for attempt, _ in event.running:
             if attempt in resumed:
                 continue
-            if self._counts(attempt):
+            if self._is_committed(attempt):
                 if attempt in stopped:
-                    self.broken(f"committed attempt {attempt} was cancelled, so {event.worker} would delete its output")
+                    self.report_violation(
+                        f"committed attempt {attempt} was cancelled, so {event.worker} would delete its output"
+                    )
             elif attempt not in stopped and not self._succeeded(attempt.job):
-                self.broken(f"{event.worker} still runs {attempt}, which the coordinator neither resumed nor cancelled")
-            elif attempt[:3] in started_tasks and self._is_fresh(attempt, event):
-                self.broken(f"{attempt} could have been adopted, but was cancelled and its task restarted")
+                self.report_violation(
+                    f"{event.worker} still runs {attempt}, which the coordinator neither resumed nor cancelled"
+                )
+            elif attempt[:3] in started_tasks and self._is_adoptable(attempt, event):
+                self.report_violation(f"{attempt} could have been adopted, but was cancelled and its task restarted")
 
-    def _counts(self, attempt: AttemptId) -> bool:
+    def _is_committed(self, attempt: AttemptId) -> bool:
         """Returns whether this is the committed attempt of a task in a running job."""
         job = self.model.jobs.get(attempt.job)
         return job is not None and not job.is_over and job.committed[attempt.stage].get(attempt.task) == attempt.attempt
@@ -70,7 +74,7 @@ class ResumedRightly(Promise):
         """Returns whether a job has succeeded, in which case its outputs may have to be kept."""
         return self.cluster.outcome(job) == "succeeded"
 
-    def _is_fresh(self, attempt: AttemptId, event: events.WorkerRegistered) -> bool:
+    def _is_adoptable(self, attempt: AttemptId, event: events.WorkerRegistered) -> bool:
         """Returns whether an earlier coordinator started the attempt, and it neither failed nor lost its output."""
         life = self.model.scheduler.ledger.life
         return event.resumes >> LIFE_SHIFT < life and attempt not in self.model.spent

@@ -10,10 +10,12 @@ if TYPE_CHECKING:
     from mrcore.testing.stories.worker_process import WorkerProcess
 
 
-class Room(Law):
+class WithinSlotLimit(Law):
     """Counts the attempts of a worker whenever it starts one more."""
 
     def on_attempt_started(self, process: WorkerProcess, run: SimulatedAttempt) -> None:
         """Checks that the worker had a free slot for the new attempt."""
         if len(process.runs) > process.plan.slots:
-            self.broken(f"{process.name} runs {len(process.runs)} attempts, but has only {process.plan.slots} slots")
+            self.report_violation(
+                f"{process.name} runs {len(process.runs)} attempts, but has only {process.plan.slots} slots"
+            )

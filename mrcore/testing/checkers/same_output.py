@@ -19,6 +19,6 @@ class SameOutput(Law):
                 outputs = story.cluster.jobs[job].outputs
                 for (stage, task), data in story.published(job).items():
                     if data != (expected := outputs[stage, task]):
-                        self.broken(
+                        self.report_violation(
                             f"{job}.{stage}.{task}: the published output is {data.hex()}, expected {expected.hex()}"
                         )

@@ -10,7 +10,7 @@ from __future__ import annotations
 from mrcore.base.ids import CancelReason
 from mrcore.scheduler import events
 from mrcore.scheduler.stage import COMPLETE, FETCHING, OPEN
-from mrcore.testing.checkers.model import Promise
+from mrcore.testing.checkers.model import ModelLaw
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -18,10 +18,10 @@ if TYPE_CHECKING:
 
     from mrcore.scheduler.actions import Action, CancelAttempt, StartAttempt
     from mrcore.scheduler.stage import Stage
-    from mrcore.testing.checkers.model import Run
+    from mrcore.testing.checkers.model import ActiveAttempt
 
 
-class SlotsYielded(Promise):
+class SlotsYielded(ModelLaw):
     """Tracks how long each stage has been starved of slots by attempts that are waiting for inputs."""
 
     def __init__(self) -> None:
@@ -31,11 +31,11 @@ class SlotsYielded(Promise):
         """Resets all starvation timers after a coordinator restart."""
         self._since_ns.clear()
 
-    def on_start(self, run: Run, action: StartAttempt) -> None:
+    def on_start(self, run: ActiveAttempt, action: StartAttempt) -> None:
         """Resets a stage's starvation timer, because one of its tasks got a slot."""
         self._since_ns.pop(run.id[:2], None)
 
-    def on_cancel(self, run: Run | None, action: CancelAttempt) -> None:
+    def on_cancel(self, run: ActiveAttempt | None, action: CancelAttempt) -> None:
         """Resets all starvation timers when an attempt is preempted, because any stage may get its slot."""
         if action.reason is CancelReason.MOVED:
             self._since_ns.clear()
@@ -50,18 +50,18 @@ class SlotsYielded(Promise):
         self._since_ns = {}
         for name, job in self.model.scheduler._core.jobs.items():
             first = next((stage for stage in job.stages if stage.pending and stage.is_active), None)
-            waiting = [] if first is None else _waiting(first) or self._waiting_elsewhere(first)
+            waiting = [] if first is None else _waiting_downstream(first) or self._waiting_in_other_jobs(first)
             if first is None or first.state != OPEN or not waiting:
                 continue
             since_ns = previous_since_ns.get((name, first.index), now_ns)
             self._since_ns[name, first.index] = since_ns
             if now_ns - since_ns > config.lease_ns + 2 * config.tick_ns:
-                self.broken(
+                self.report_violation(
                     f"stage {name}.{first.index} needs a slot, but attempts {waiting} keep their slots while waiting "
                     "for inputs"
                 )
 
-    def _waiting_elsewhere(self, first: Stage) -> list[str]:
+    def _waiting_in_other_jobs(self, first: Stage) -> list[str]:
         """Returns the other jobs' attempts that wait for inputs on workers that could run a task of ``first``."""
         stages = [stage for job in self.model.scheduler._core.jobs.values() for stage in job.stages]
         return [
@@ -76,7 +76,7 @@ class SlotsYielded(Promise):
         ]
 
 
-def _waiting(stage: Stage) -> list[str]:
+def _waiting_downstream(stage: Stage) -> list[str]:
     """Returns the attempts that wait, even indirectly, for a stage's outputs on workers that could run its tasks."""
     seen = [stage]
     attempt_ids = []

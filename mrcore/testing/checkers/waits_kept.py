@@ -9,27 +9,27 @@ from __future__ import annotations
 from mrcore.scheduler import events
 from mrcore.scheduler.task import WAITING
 from mrcore.scheduler.worker import LIVE
-from mrcore.testing.checkers.model import Promise
+from mrcore.testing.checkers.model import ModelLaw
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.scheduler.actions import Action, StartAttempt
-    from mrcore.testing.checkers.model import Run
+    from mrcore.testing.checkers.model import ActiveAttempt
 
 
-class WaitsKept(Promise):
+class WaitsKept(ModelLaw):
     """Checks when, and on which worker, each failed task is retried."""
 
-    def on_start(self, run: Run, action: StartAttempt) -> None:
+    def on_start(self, run: ActiveAttempt, action: StartAttempt) -> None:
         """Checks that the backoff is over, and that a task returns to a worker where it failed only if it must."""
         model = self.model
         task = run.id[:3]
         worker = run.worker.name
         if (wait_ns := model.waits.get(task, 0) - model.now_ns) > 0:
-            self.broken(f"{run.id} was started {wait_ns:,} ns before the end of its task's backoff")
-        excluded_until = model.kept.get(task, {})
+            self.report_violation(f"{run.id} was started {wait_ns:,} ns before the end of its task's backoff")
+        excluded_until = model.excluded_workers.get(task, {})
         if excluded_until.get(worker, 0) <= model.now_ns:
             return
         memory = model.jobs[run.id.job].specs[run.id.stage].memory_bytes
@@ -45,7 +45,7 @@ class WaitsKept(Promise):
             and build in ("", other.build)
         ]
         if alternatives:
-            self.broken(
+            self.report_violation(
                 f"{run.id} was started on {worker}, where its task just failed, although {alternatives} could run it"
             )
 
@@ -57,4 +57,4 @@ class WaitsKept(Promise):
         for (name, stage, task), until_ns in self.model.waits.items():
             job = jobs.get(name)
             if until_ns <= self.model.now_ns and job is not None and job.stages[stage].tasks[task] == WAITING:
-                self.broken(f"task {name}.{stage}.{task} is still waiting, although its backoff has ended")
+                self.report_violation(f"task {name}.{stage}.{task} is still waiting, although its backoff has ended")

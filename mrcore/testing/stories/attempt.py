@@ -45,24 +45,24 @@ class SimulatedAttempt:
     """
 
     __slots__ = (
-        "_failure", "_fetches", "_forgets", "_got", "_hangs", "_is_over", "_known", "_process", "_skip", "_spec",
-        "_started_ns", "_timer", "_total", "_work_ns", "attempt", "end", "generation", "name",
+        "_failure", "_fetches", "_forgets", "_fetched_inputs", "_hangs", "_is_over", "_input_files", "_process", "_skip", "_spec",
+        "_started_ns", "_timer", "_inputs_total", "_work_ns", "attempt", "end", "generation", "name",
     )  # fmt: skip
 
     def __init__(self, process: WorkerProcess, message: wire.StartAttempt, name: str, end: End) -> None:
         plan = process.plan
         rng = process.rng
         self._process = process
-        self._total = message.inputs_total
+        self._inputs_total = message.inputs_total
         self.attempt = message.attempt
         self.generation = message.generation
         self.name = name
         self.end = end
         self._spec = SPEC.decode(message.spec)
         self._skip = [number_at(position) for position in message.skip]
-        self._known: dict[Key, fields.InputFile] = {}
+        self._input_files: dict[Key, fields.InputFile] = {}
         self._fetches: dict[Key, Fetch] = {}  # the inputs that are still being fetched
-        self._got: dict[Key, bytes] = {}
+        self._fetched_inputs: dict[Key, bytes] = {}
         self._work_ns = self._spec.duration_ns * plan.slowness
         self._started_ns = -1  # when all inputs had arrived; -1 until then
         roll = rng.random()
@@ -72,7 +72,7 @@ class SimulatedAttempt:
         self._timer: Timer | None = None
         self._is_over = False
         self.add_inputs(message.inputs)
-        if not self._total:
+        if not self._inputs_total:
             self._work()
 
     def add_inputs(self, inputs: Iterable[fields.InputFile]) -> None:
@@ -81,10 +81,10 @@ class SimulatedAttempt:
         for file in inputs:
             job, stage, task, _ = parse_output_name(file.name)
             key: Key = (stage, task) if job == self.attempt.job else (job, stage, task)
-            self._known[key] = file
+            self._input_files[key] = file
             if key in self._fetches:
                 self._fetches[key].move(file)
-            elif key not in self._got:
+            elif key not in self._fetched_inputs:
                 secret = process.files.key(job)
                 coverage = process.world.coverage
                 self._fetches[key] = Fetch(process.context.outputs, coverage, process.name, secret, file)
@@ -106,7 +106,7 @@ class SimulatedAttempt:
             self._process.count("false_progress")
             return self._process.rng.choice((0, 1, self._spec.input_bytes, fields.INT64_MAX))
         if self._started_ns < 0:
-            return self._spec.input_bytes * len(self._got) // (2 * self._total)
+            return self._spec.input_bytes * len(self._fetched_inputs) // (2 * self._inputs_total)
         if self._hangs:
             return self._spec.input_bytes // 2
         done_ns = self._work_ns + min(self._work_ns, now_ns - self._started_ns)
@@ -119,9 +119,9 @@ class SimulatedAttempt:
 
     def _after(self, delay_ns: int, callback: Callable[[], None]) -> None:
         """Schedules the attempt's next step after a delay."""
-        self._timer = self._process.after(delay_ns, self._go_on, callback)
+        self._timer = self._process.after(delay_ns, self._run_unless_stopped, callback)
 
-    def _go_on(self, callback: Callable[[], None]) -> None:
+    def _run_unless_stopped(self, callback: Callable[[], None]) -> None:
         if not self._is_over:  # it may have been stopped while its process was stalled
             self._timer = None
             callback()
@@ -134,15 +134,15 @@ class SimulatedAttempt:
         for key, fetch in list(self._fetches.items()):
             result = fetch.step(now_ns)
             if isinstance(result, bytes):
-                self._got[key] = result
+                self._fetched_inputs[key] = result
                 del self._fetches[key]
             elif result is not None:
                 failed = True
                 process.count(f"fetch_{result.value}")
                 file = fetch.file
                 holder = file.addresses[0].partition(":")[0] if file.addresses else None
-                process.say(wire.OutputLost(self.generation, file.name, result, holder), self.end)
-        if len(self._got) == self._total:
+                process.send(wire.OutputLost(self.generation, file.name, result, holder), self.end)
+        if len(self._fetched_inputs) == self._inputs_total:
             self._work()
         elif failed and process.rng.random() < 0.1:
             self._fail(FailureClass.CORRUPT_INPUT)
@@ -161,17 +161,17 @@ class SimulatedAttempt:
         elif self._hangs:
             process.count("hang")
         elif self._failure is not None:
-            self._after(process.rng.randrange(work_ns), self._fail_by_itself)
+            self._after(process.rng.randrange(work_ns), self._inject_failure)
         elif bad := [number for number in self._spec.bad if number not in self._skip]:
-            self._after(work_ns * bad[0] // self._spec.records, self._meet_bad_record)
+            self._after(work_ns * bad[0] // self._spec.records, self._fail_on_bad_record)
         else:
             self._after(work_ns, self._finish)
 
-    def _fail_by_itself(self) -> None:
+    def _inject_failure(self) -> None:
         assert self._failure is not None
         self._fail(self._failure)
 
-    def _meet_bad_record(self) -> None:
+    def _fail_on_bad_record(self) -> None:
         bad = next(number for number in self._spec.bad if number not in self._skip)
         self._process.count("bad_record")
         self._fail(FailureClass.USER_CODE, position_of(bad))
@@ -179,7 +179,7 @@ class SimulatedAttempt:
     def _finish(self) -> None:
         """Computes and writes the output, then reports success or a disk error to the coordinator."""
         process = self._process
-        data, counters = compute(self._spec, self._got, self._skip)
+        data, counters = compute(self._spec, self._fetched_inputs, self._skip)
         number = self.attempt.attempt
         counters[f"{VARYING}{number % 3}"] = 1 + number % 5
         try:
@@ -192,12 +192,12 @@ class SimulatedAttempt:
         if not process.alive:
             return  # the machine lost power during the write
         checksum = encode_check(xxhash.xxh3_64_intdigest(data))
-        if self._known and process.rng.random() < process.plan.false_losses:
-            victim = process.rng.choice(list(self._known.values()))
+        if self._input_files and process.rng.random() < process.plan.false_losses:
+            victim = process.rng.choice(list(self._input_files.values()))
             process.after(process.rng.randint(1, 8 * S), process.report_false_loss, victim.name, self.generation)
         process.finished(self)
         message = wire.AttemptFinished(self.attempt, self.generation, self.name, len(data), checksum, counters)
-        process.say(message, self.end)
+        process.send(message, self.end)
 
     def _fail(self, failure: FailureClass, record: fields.RecordPosition | None = None) -> None:
         """Ends the attempt and reports its failure to the coordinator."""
@@ -205,4 +205,4 @@ class SimulatedAttempt:
         process.count(f"fail_{failure.value}")
         process.finished(self)
         text = f"simulated: {failure.value}"
-        process.say(wire.AttemptFailed(self.attempt, self.generation, failure, "", text, record=record), self.end)
+        process.send(wire.AttemptFailed(self.attempt, self.generation, failure, "", text, record=record), self.end)

@@ -35,10 +35,10 @@ class Client:
         self._clock = clock
         self._node = node
         self._jobs = jobs
-        self._wanted: dict[str, JobOptions] = {}  # the submitted jobs, with their latest options
-        self._unwanted: dict[str, None] = {}  # jobs that were cancelled
+        self._submitted: dict[str, JobOptions] = {}  # the submitted jobs, with their latest options
+        self._cancelled: dict[str, None] = {}  # jobs that were cancelled
         self._released: dict[str, None] = {}  # jobs that are no longer held
-        node.when_started = self._repeat
+        node.when_started = self._resend_requests
         node.when_ended = self._release_soon
 
     def schedule(self) -> None:
@@ -52,7 +52,7 @@ class Client:
 
     def _submit(self, job: str, options: JobOptions | None = None) -> None:
         """Submits a job, optionally with new options. Its first submission waits for the jobs that it reads."""
-        previous_options = self._wanted.get(job)
+        previous_options = self._submitted.get(job)
         plan = self._jobs[job]
         node = self._node
         if previous_options is None and not self._knows(plan.reads):
@@ -60,7 +60,7 @@ class Client:
             return
         new_options = options or previous_options or plan.options
         new_options = msgspec.structs.replace(new_options, hold=new_options.hold and job not in self._released)
-        self._wanted[job] = new_options
+        self._submitted[job] = new_options
         if previous_options is None:
             node.count("submit")
         else:
@@ -80,10 +80,10 @@ class Client:
 
     def _cancel(self, job: str) -> None:
         node = self._node
-        if job not in self._wanted:  # not submitted yet: it is waiting for the jobs that it reads
+        if job not in self._submitted:  # not submitted yet: it is waiting for the jobs that it reads
             self._clock.after(S, self._cancel, job)
             return
-        self._unwanted[job] = None
+        self._cancelled[job] = None
         node.count("cancel")
         node.ask(lambda coordinator: coordinator.cancel(job, node.now_ns))
 
@@ -94,9 +94,9 @@ class Client:
     def _release(self) -> None:
         """Releases or cancels each held job whose readers have all ended."""
         outcome = self._node.outcome
-        for job, options in list(self._wanted.items()):
+        for job, options in list(self._submitted.items()):
             readers = [other.name for other in self._jobs.values() if job in other.reads]
-            if options.hold and not outcome(job) and job not in self._unwanted and all(map(outcome, readers)):
+            if options.hold and not outcome(job) and job not in self._cancelled and all(map(outcome, readers)):
                 self._node.count("release")
                 if self._jobs[job].is_fetched:
                     self._released[job] = None
@@ -104,14 +104,14 @@ class Client:
                 else:
                     self._cancel(job)
 
-    def _repeat(self) -> None:
+    def _resend_requests(self) -> None:
         """Resends the submissions, cancellations and releases that a restarted coordinator may have lost."""
         coordinator = self._node.coordinator
         assert coordinator is not None
         jobs = coordinator.scheduler.ledger.jobs
-        for job in self._wanted:
+        for job in self._submitted:
             if job not in jobs or (jobs[job].options.hold and job in self._released):
                 self._clock.after(0, self._submit, job)
-        for job in self._unwanted:
+        for job in self._cancelled:
             self._clock.after(1, self._cancel, job)
         self._clock.after(2, self._release)

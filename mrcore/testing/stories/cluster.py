@@ -85,7 +85,7 @@ class Cluster:
         self._start()
         while clock.now_ns < scenario.bound_ns and not self.is_over:
             if clock.now_ns >= scenario.calm_ns and not self.world.is_calm:
-                self._calm()
+                self._stop_faults()
             clock.run(clock.now_ns + S)
 
     def _start(self) -> None:
@@ -109,7 +109,7 @@ class Cluster:
             clock.at(time_ns, UnauthenticatedPeer, world, COORDINATOR, rng)
         world.network.start_faults()
 
-    def _calm(self) -> None:
+    def _stop_faults(self) -> None:
         """Stops all fault injection, and restarts every worker without faults."""
         world = self.world
         world.calm()

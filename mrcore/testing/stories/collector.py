@@ -33,46 +33,47 @@ class Collector:
         self._context = context
         self._node = node
         self._jobs = jobs
-        self._wanted: dict[str, object] = {}  # by task: identifies the latest collect() call, so that older ones stop
+        # By task: identifies the latest collect() call, so that older ones stop.
+        self._latest_tokens: dict[str, object] = {}
         node.when_held = self.collect
 
     def collect(self, attempt: AttemptId) -> None:
         """Starts fetching a final output, superseding any earlier request, as after a coordinator restart."""
         if self._jobs[attempt.job].is_fetched:
             token = object()
-            self._wanted[attempt.task_name] = token
-            self._context.world.clock.after(0, self._go_on, attempt, token, None)
+            self._latest_tokens[attempt.task_name] = token
+            self._context.world.clock.after(0, self._continue_collecting, attempt, token, None)
 
-    def _go_on(self, attempt: AttemptId, token: object, fetch: Fetch | None) -> None:
+    def _continue_collecting(self, attempt: AttemptId, token: object, fetch: Fetch | None) -> None:
         """Runs one step of collecting an output, and reschedules itself until it is published, lost or superseded."""
         node = self._node
         outputs = self._context.outputs
         clock = self._context.world.clock
         coordinator = node.coordinator
-        if coordinator is None or self._wanted[attempt.task_name] is not token or node.outcome(attempt.job):
+        if coordinator is None or self._latest_tokens[attempt.task_name] is not token or node.outcome(attempt.job):
             return
         if outputs.published(attempt.job, attempt.stage, attempt.task) is not None:  # possibly published before a crash
             if outputs.sync_final():
                 node.ask(lambda current: current.published(attempt, node.now_ns))
             else:
-                clock.after(S, self._go_on, attempt, token, fetch)
+                clock.after(S, self._continue_collecting, attempt, token, fetch)
             return
         if coordinator.scheduler.output(attempt) is None:  # lost, possibly while no task needed it
             node.ask(lambda current: current.report_lost(attempt, LossReason.MISSING, node.now_ns))
             return
         file = coordinator.output(attempt)
         if file is None:  # its worker has not reconnected yet
-            clock.after(S, self._go_on, attempt, token, fetch)
+            clock.after(S, self._continue_collecting, attempt, token, fetch)
             return
         if fetch is None:
             key = key_of(SECRET, attempt.job)
             fetch = Fetch(outputs, self._context.world.coverage, COORDINATOR, key, file)
         elif file != fetch.file:
             fetch.move(file)
-        self._take(attempt, fetch)
-        clock.after(max(0, fetch.next_ns - clock.now_ns), self._go_on, attempt, token, fetch)
+        self._fetch_piece(attempt, fetch)
+        clock.after(max(0, fetch.next_ns - clock.now_ns), self._continue_collecting, attempt, token, fetch)
 
-    def _take(self, attempt: AttemptId, fetch: Fetch) -> None:
+    def _fetch_piece(self, attempt: AttemptId, fetch: Fetch) -> None:
         """Fetches the next piece of an output, then publishes the output if it is complete or reports a failure."""
         node = self._node
         outputs = self._context.outputs

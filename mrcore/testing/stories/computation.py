@@ -117,7 +117,7 @@ def task_specs(
     return specs
 
 
-def expect(
+def expected_results(
     tasks: Sequence[Sequence[TaskSpec]], earlier: Mapping[Key, bytes] = {}
 ) -> tuple[dict[tuple[int, int], bytes], dict[str, int]]:
     """Runs a job sequentially, skipping all bad records. Returns its outputs by (stage, task), and its counters.

@@ -25,7 +25,7 @@ SECRET = b"a secret of the simulator"
 BEGAN_NS = 1_772_000_000_000_000_000
 """The wall-clock time at which simulations start: a day in February 2026."""
 
-WRONG_NS_MAX = 200_000_000
+CLOCK_SKEW_NS_MAX = 200_000_000
 """The maximum error, in either direction, of the wall clock from which a machine takes its timestamps."""
 
 
@@ -47,11 +47,11 @@ class ClusterContext:
     def clock_of(self, machine: str) -> ProcessClock:
         """Returns a machine's hybrid clock, which has a random skew and survives restarts of its nodes."""
         if machine not in self._clocks:
-            skew_ns = self.world.rng_of(f"stamps {machine}").randint(-WRONG_NS_MAX, WRONG_NS_MAX)
+            skew_ns = self.world.rng_of(f"stamps {machine}").randint(-CLOCK_SKEW_NS_MAX, CLOCK_SKEW_NS_MAX)
             self._clocks[machine] = ProcessClock(lambda: BEGAN_NS + self.world.clock.now_ns + skew_ns)
         return self._clocks[machine]
 
-    def tell(self, name: str, *args: object) -> None:
+    def notify_observers(self, name: str, *args: object) -> None:
         """Calls all observer callbacks that are registered for an event name."""
         for callback in self.heard_by[name]:
             callback(*args)

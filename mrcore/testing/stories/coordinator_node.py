@@ -66,7 +66,7 @@ class CoordinatorNode(Observer):
     Attributes:
         coordinator: the running coordinator, or None while it is down.
         history: all records that were ever durable.
-        told: (job, outcome, error) for each time that the coordinator reported the end of a job.
+        reported_outcomes: (job, outcome, error) for each time that the coordinator reported the end of a job.
         when_started: called after each start of the coordinator.
         when_held: called with the attempt when a final output is committed on a worker's disk.
         when_ended: called when the coordinator reports that a job has ended.
@@ -78,7 +78,7 @@ class CoordinatorNode(Observer):
         self._scenario = scenario
         self._tasks = {plan.name: plan.tasks for plan in scenario.jobs}
         self.history: list[Record] = []
-        self.told: list[tuple[str, str, str]] = []
+        self.reported_outcomes: list[tuple[str, str, str]] = []
         self.when_started: Callable[[], None] = lambda: None
         self.when_held: Callable[[AttemptId], None] = lambda attempt: None
         self.when_ended: Callable[[], None] = lambda: None
@@ -90,12 +90,12 @@ class CoordinatorNode(Observer):
         self._rng = self._world.rng_of("office")
         self.coordinator: Coordinator | None = None
         self._directory: SimulatedDirectory | None = None
-        self._life = 0
+        self._incarnation = 0
         self._generation = 0  # the journal's last known generation
-        self._base = 0  # the number of records in the history that the journal's snapshot covers
+        self._compacted_count = 0  # the number of records in the history that the journal's snapshot covers
         self._actions_left = -1  # the actions left until an injected crash; negative if none is planned
         self._flushing = False  # whether a flush is scheduled
-        self._cut_off: dict[str, Session] = {}  # each worker's last broken session with the current coordinator
+        self._broken_sessions: dict[str, Session] = {}  # each worker's last broken session with the current coordinator
         self._clock = NodeClock(self._world.clock)
 
     @property
@@ -107,14 +107,14 @@ class CoordinatorNode(Observer):
         """Starts a coordinator unless one is running. A failed start is retried later."""
         if self.coordinator is not None:
             return
-        self._life += 1
-        self._cut_off.clear()
+        self._incarnation += 1
+        self._broken_sessions.clear()
         self.count("start")
         self._clock = self._world.node_clock(self._rng, self._rng.randrange(1000 * S))
         self._directory = self.disk.directory(b"/journal")
         self._world.network.listen(COORDINATOR, self._accept)
         self._run(self._open)
-        self._tick(self._life)
+        self._tick(self._incarnation)
 
     def _open(self) -> None:
         """Creates the coordinator, which recovers from the journal, and notifies the observers and the client."""
@@ -130,7 +130,7 @@ class CoordinatorNode(Observer):
         assert self._directory is not None
         log = FileLog(self._directory, self._rng.getrandbits(64))
         self.coordinator = Coordinator(log, settings, self, self.now_ns, self)
-        self._context.tell("on_started", self.coordinator)
+        self._context.notify_observers("on_started", self.coordinator)
         self.when_started()
 
     def crash(self, kind: str) -> None:
@@ -143,11 +143,11 @@ class CoordinatorNode(Observer):
         is_silent = kind in ("machine", "power")
         self.count(f"crash_{kind}")
         self._world.say(COORDINATOR, "crash", kind)
-        self.count_rows()
+        self.count_transitions()
         self.coordinator = None
         self._flushing = False
         self._actions_left = -1
-        self._life += 1
+        self._incarnation += 1
         if self._directory is not None:
             self._directory.close()
         self._world.network.crash(COORDINATOR, silent=is_silent)
@@ -173,7 +173,7 @@ class CoordinatorNode(Observer):
         """Increments the coverage counter ``coordinator.KIND``."""
         self._world.coverage.add(f"coordinator.{kind}")
 
-    def count_rows(self) -> None:
+    def count_transitions(self) -> None:
         """Adds the running scheduler's state transitions, if any, to the coverage counters."""
         if self.coordinator is not None:
             for name, machine in self.coordinator.scheduler.machines.items():
@@ -192,21 +192,21 @@ class CoordinatorNode(Observer):
         coordinator = self.coordinator
         if coordinator is None:
             return False
-        self._run(self._ask, coordinator, call)
+        self._run(self._call_and_flush, coordinator, call)
         return self.coordinator is coordinator
 
     def process_ended(self, worker: str, record: bytes) -> None:
         """Reports a worker's death and the record that it was reading, as its parent process would."""
         coordinator = self.coordinator
         sessions = list(coordinator._dispatcher.sessions.get(worker, ())) if coordinator is not None else []
-        if worker in self._cut_off:
-            sessions.append(self._cut_off.pop(worker))
+        if worker in self._broken_sessions:
+            sessions.append(self._broken_sessions.pop(worker))
         for session in sessions:
             if self.coordinator is coordinator is not None:
                 self._run(coordinator.process_ended, session, "it died", record, self.now_ns)
         self._flush_soon()
 
-    def _ask(self, coordinator: Coordinator, call: Callable[[Coordinator], None]) -> None:
+    def _call_and_flush(self, coordinator: Coordinator, call: Callable[[Coordinator], None]) -> None:
         call(coordinator)
         coordinator.flush(self.now_ns)
 
@@ -227,12 +227,12 @@ class CoordinatorNode(Observer):
 
     def _tick(self, incarnation: int) -> None:
         """Runs the coordinator's periodic tick and schedules the next, until this incarnation crashes."""
-        if incarnation != self._life:
+        if incarnation != self._incarnation:
             return
         if self.coordinator is not None:
             self._run(self.coordinator.tick, self.now_ns)
             self._flush_soon()
-        if incarnation == self._life:
+        if incarnation == self._incarnation:
             self._clock.after(self._scenario.config.tick_ns, self._tick, incarnation)
 
     def _flush_soon(self) -> None:
@@ -240,19 +240,19 @@ class CoordinatorNode(Observer):
         coordinator = self.coordinator
         if coordinator is None:
             return
-        self._run(coordinator.hasten, self.now_ns)
+        self._run(coordinator.start_early_attempts, self.now_ns)
         if self.coordinator is not coordinator or self._flushing or not coordinator.has_work:
             return
         batch_ns = self._scenario.batch_ns
         if batch_ns:
             self._flushing = True
-            self._world.clock.after(self._rng.randrange(batch_ns), self._flush, self._life)
+            self._world.clock.after(self._rng.randrange(batch_ns), self._flush, self._incarnation)
         else:
-            self._flush(self._life)
+            self._flush(self._incarnation)
 
     def _flush(self, incarnation: int) -> None:
         """Flushes the coordinator's pending work, unless it has crashed since the flush was scheduled."""
-        if incarnation == self._life and self.coordinator is not None:
+        if incarnation == self._incarnation and self.coordinator is not None:
             self._flushing = False
             self._run(self.coordinator.flush, self.now_ns)
 
@@ -284,7 +284,7 @@ class CoordinatorNode(Observer):
     def end_job(self, job: str, outcome: str, error: str, attempt: AttemptId | None) -> None:
         """Remembers how a job ended."""
         self._world.say(COORDINATOR, "end", job, outcome, error)
-        self.told.append((job, outcome, error))
+        self.reported_outcomes.append((job, outcome, error))
         if self.coordinator is not None and job not in self.coordinator.scheduler.ledger.jobs:
             self.count("refuse_job")
             self._refused[job] = outcome
@@ -296,9 +296,9 @@ class CoordinatorNode(Observer):
         """Checks that the recovered journal starts with all records that were durable; it may hold more."""
         # The journal was compacted, but a crash may have prevented the report.
         if recovery.generation > self._generation:
-            self._base = len(self.history) if self._generation else 0
+            self._compacted_count = len(self.history) if self._generation else 0
             self._generation = recovery.generation
-        expected = self.history[self._base :]
+        expected = self.history[self._compacted_count :]
         recovered = [decode_record(record) for record in recovery.records]
         if recovered[: len(expected)] != expected:
             raise LostRecordsError(
@@ -309,20 +309,20 @@ class CoordinatorNode(Observer):
             self.count("recovered")
         for record in recovered[len(expected) :]:
             self.count("unheard_records")
-            self._remember(record)
-        self._context.tell("on_recovered", recovery, scheduler)
+            self._add_to_history(record)
+        self._context.notify_observers("on_recovered", recovery, scheduler)
 
     def on_event(self, event: Event, now_ns: int) -> None:
         """Forwards a scheduler event to the observers."""
-        self._context.tell("on_event", event, now_ns)
+        self._context.notify_observers("on_event", event, now_ns)
 
     def on_answered(self, event: Event, actions: Sequence[Action], now_ns: int) -> None:
         """Forwards an event and the scheduler's resulting actions to the observers."""
-        self._context.tell("on_answered", event, actions, now_ns)
+        self._context.notify_observers("on_answered", event, actions, now_ns)
 
     def on_record_durable(self, record: Record) -> None:
         """Adds the record to the history."""
-        self._remember(record)
+        self._add_to_history(record)
 
     def on_action(self, action: Action, now_ns: int) -> None:
         """Forwards an action to the observers, unless an injected crash is due before it."""
@@ -330,23 +330,23 @@ class CoordinatorNode(Observer):
             self._actions_left -= 1
             if self._actions_left < 0:
                 raise _StoppedError
-        self._context.tell("on_action", action, now_ns)
+        self._context.notify_observers("on_action", action, now_ns)
 
     def on_compacted(self, snapshot: bytes) -> None:
         """Records that a snapshot now covers the whole history, and notifies the observers."""
         self.count("compact")
-        self._base = len(self.history)
+        self._compacted_count = len(self.history)
         self._generation += 1
-        self._context.tell("on_compacted", snapshot)
+        self._context.notify_observers("on_compacted", snapshot)
 
     def on_peer_error(self, worker: str, error: AuthenticationError | ProtocolError) -> None:
         """Records a peer's protocol or authentication error, which an authenticated worker must never cause."""
         self.count("peer_error")
         self._world.say(COORDINATOR, "refuses", worker, str(error))
         assert not worker, f"authenticated worker {worker} violated the protocol: {error}"
-        self._context.tell("on_peer_error", worker, error)
+        self._context.notify_observers("on_peer_error", worker, error)
 
-    def _remember(self, record: Record) -> None:
+    def _add_to_history(self, record: Record) -> None:
         """Appends a durable record to the history and the trace, and notifies the observers."""
         self.history.append(record)
         if isinstance(record, AttemptCommitted) and record.holder:
@@ -354,7 +354,7 @@ class CoordinatorNode(Observer):
         elif isinstance(record, OutputShared):
             self._held.discard(AttemptId(record.job, record.stage, record.task, record.attempt))
         self._world.say(COORDINATOR, "durable", encode_record(record).hex())
-        self._context.tell("on_record_durable", record)
+        self._context.notify_observers("on_record_durable", record)
 
 
 class _Receiver:
@@ -362,7 +362,7 @@ class _Receiver:
 
     def __init__(self, node: CoordinatorNode, end: End) -> None:
         self._node = node
-        self._life = node._life
+        self._incarnation = node._incarnation
         self._session: Session | None = None
         if node.coordinator is None:
             end.abort()
@@ -375,7 +375,7 @@ class _Receiver:
     def on_bytes(self, end: End, data: bytes) -> None:
         """Passes bytes from a worker to the coordinator."""
         node = self._node
-        if self._life == node._life and node.coordinator is not None and self._session is not None:
+        if self._incarnation == node._incarnation and node.coordinator is not None and self._session is not None:
             node._run(node.coordinator.receive, self._session, data, node.now_ns)
             node._flush_soon()
 
@@ -383,10 +383,10 @@ class _Receiver:
         """Notifies the coordinator that the connection has ended, and whether it was closed cleanly."""
         node = self._node
         session = self._session
-        if self._life == node._life and node.coordinator is not None and session is not None:
+        if self._incarnation == node._incarnation and node.coordinator is not None and session is not None:
             is_broken = why != "closed"
             if is_broken and session.worker:
-                node._cut_off[session.worker] = session
+                node._broken_sessions[session.worker] = session
             close = node.coordinator.close
             node._run(lambda: close(session, node.now_ns, is_broken=is_broken))
             node._flush_soon()

@@ -28,7 +28,7 @@ KINDS = ("broken", "resumed", "moved")
 
 STEP_NS = 150 * _MS
 """The time that it takes to transfer one piece."""
-_PATIENCE_NS = {"black": 3 * S, "refuse": S}
+_UNREACHABLE_AFTER_NS = {"black": 3 * S, "refuse": S}
 _RETRY_NS = 1500 * _MS
 
 
@@ -46,7 +46,18 @@ class Fetch:
         next_ns: when the next step is due.
     """
 
-    __slots__ = ("_at", "_coverage", "_data", "_from", "_key", "_outputs", "_reader", "_silent_ns", "file", "next_ns")
+    __slots__ = (
+        "_address_index",
+        "_coverage",
+        "_data",
+        "_last_address",
+        "_key",
+        "_outputs",
+        "_reader",
+        "_stalled_since_ns",
+        "file",
+        "next_ns",
+    )
 
     def __init__(self, outputs: Outputs, coverage: Coverage, reader: str, key: bytes, file: InputFile) -> None:
         self._outputs = outputs
@@ -55,19 +66,19 @@ class Fetch:
         self._key = key
         self.file = file
         self._data = bytearray()
-        self._at = 0
+        self._address_index = 0
         self.next_ns = 0
-        self._silent_ns = 0
-        self._from = ""  # the address that the last bytes came from
+        self._stalled_since_ns = 0
+        self._last_address = ""  # the address that the last bytes came from
 
     def move(self, file: InputFile) -> None:
         """Continues from a new location, keeping the bytes fetched so far if the checksum is unchanged."""
         if file.check != self.file.check:
             self._data.clear()
         self.file = file
-        self._at = 0
+        self._address_index = 0
         self.next_ns = 0
-        self._silent_ns = 0
+        self._stalled_since_ns = 0
 
     def step(self, now_ns: int) -> bytes | LossReason | None:
         """Fetches the next piece. Returns the complete output, the reason for a failure, or None if unfinished."""
@@ -79,34 +90,38 @@ class Fetch:
             data = self._outputs.read_shared(file.name, file.size_bytes + 1)
             self._data[:] = data or b""
             return self._check(now_ns) if data is not None else self._fail(now_ns, LossReason.MISSING)
-        address = file.addresses[self._at]
+        address = file.addresses[self._address_index]
         piece = self._outputs.serve(self._reader, address, self._key, file.name, len(self._data))
         if isinstance(piece, str):
-            return self._wait(now_ns, piece)
+            return self._try_next_address(now_ns, piece)
         if piece is None:
             return self._fail(now_ns, LossReason.MISSING)
-        self._note(address)
+        self._record_progress(address)
         self._data += piece
         return None if piece and len(self._data) < file.size_bytes else self._check(now_ns)
 
-    def _note(self, address: str) -> None:
+    def _record_progress(self, address: str) -> None:
         """Records that bytes arrived from an address, counting a resumed transfer for coverage."""
-        if self._silent_ns and self._data:
+        if self._stalled_since_ns and self._data:
             self._coverage.add("fetch.resumed")
-            if address != self._from:
+            if address != self._last_address:
                 self._coverage.add("fetch.moved")
-        self._from = address
-        self._silent_ns = 0
+        self._last_address = address
+        self._stalled_since_ns = 0
 
-    def _wait(self, now_ns: int, fault: str) -> LossReason | None:
+    def _try_next_address(self, now_ns: int, fault: str) -> LossReason | None:
         """Schedules a retry at the next address. Returns UNREACHABLE once the fault's timeout has passed."""
-        if not self._silent_ns:
-            self._silent_ns = now_ns
+        if not self._stalled_since_ns:
+            self._stalled_since_ns = now_ns
             if self._data:
                 self._coverage.add("fetch.broken")
-        self._at = (self._at + 1) % len(self.file.addresses)
+        self._address_index = (self._address_index + 1) % len(self.file.addresses)
         self.next_ns = now_ns + S // 2
-        return self._fail(now_ns, LossReason.UNREACHABLE) if now_ns - self._silent_ns >= _PATIENCE_NS[fault] else None
+        return (
+            self._fail(now_ns, LossReason.UNREACHABLE)
+            if now_ns - self._stalled_since_ns >= _UNREACHABLE_AFTER_NS[fault]
+            else None
+        )
 
     def _check(self, now_ns: int) -> bytes | LossReason:
         """Returns the fetched bytes if their size and checksum match; otherwise discards them and returns CORRUPT."""

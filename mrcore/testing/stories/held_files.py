@@ -41,11 +41,11 @@ class HeldFiles:
         self._keys: dict[str, bytes] = {}
         self._unlisted: dict[str, None] = {}  # names that no heartbeat of this generation has listed
 
-    def begin_anew(self) -> None:
+    def mark_all_unreported(self) -> None:
         """Makes the next heartbeat list all files, as is needed after a registration."""
         self._unlisted = dict.fromkeys(self._names())
 
-    def listed(self) -> tuple[HeldFile, ...]:
+    def take_unreported(self) -> tuple[HeldFile, ...]:
         """Returns the files that no heartbeat has listed yet, and marks them as listed."""
         names = self._unlisted
         self._unlisted = {}

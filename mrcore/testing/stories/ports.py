@@ -17,13 +17,13 @@ if TYPE_CHECKING:
 S = 1_000_000_000
 
 KINDS = ("black", "refuse")
-_FIRST = (7000, 8000)  # one per network; the worker's start count is added
+_BASE_PORTS = (7000, 8000)  # one per network; the worker's start count is added
 _FAILURE_NS_MAX = 25 * S
 
 
 def addresses_of(worker: str, life: int) -> tuple[str, ...]:
     """Returns the addresses of a worker's two ports, which change with its start count ``life``."""
-    return tuple([f"{worker}:{base_port + life}" for base_port in _FIRST])
+    return tuple([f"{worker}:{base_port + life}" for base_port in _BASE_PORTS])
 
 
 class Ports:
@@ -36,7 +36,7 @@ class Ports:
     def start_faults(self, worker: str, interval_ns: int) -> None:
         """Makes a worker's ports fail at random, with a mean time of ``interval_ns`` between failures."""
         rng = self._world.rng_of(f"ports {worker}")
-        self._plan(worker, interval_ns, rng)
+        self._schedule_failure(worker, interval_ns, rng)
 
     def fault(self, address: str) -> str:
         """Returns a port's current fault, one of ``KINDS``, or an empty string if it works."""
@@ -44,7 +44,7 @@ class Ports:
         kind, until_ns = self._failing.get((worker, int(port) // 1000), ("", 0))
         return kind if until_ns > self._world.clock.now_ns and not self._world.is_calm else ""
 
-    def _plan(self, worker: str, interval_ns: int, rng: random.Random) -> None:
+    def _schedule_failure(self, worker: str, interval_ns: int, rng: random.Random) -> None:
         self._world.clock.after(rng.randint(1, 2 * interval_ns), self._fail, worker, interval_ns, rng)
 
     def _fail(self, worker: str, interval_ns: int, rng: random.Random) -> None:
@@ -55,6 +55,6 @@ class Ports:
         until_ns = self._world.clock.now_ns + rng.randint(1, _FAILURE_NS_MAX)
         self._world.coverage.add(f"port.{kind}")
         self._world.say(worker, "port", kind)
-        for base_port in _FIRST if rng.random() < 0.7 else (rng.choice(_FIRST),):
+        for base_port in _BASE_PORTS if rng.random() < 0.7 else (rng.choice(_BASE_PORTS),):
             self._failing[worker, base_port // 1000] = (kind, until_ns)
-        self._plan(worker, interval_ns, rng)
+        self._schedule_failure(worker, interval_ns, rng)

@@ -16,8 +16,8 @@ from mrcore.base.ids import FailureClass
 from mrcore.executors.coordinator.wire_adapter import record_name
 from mrcore.scheduler.config import SchedulerConfig
 from mrcore.scheduler.spec import JobOptions, StageSpec
-from mrcore.testing.stories.computation import INPUT_BYTES, TASKS_MAX, expect, task_specs
-from mrcore.testing.stories.themes import MENDABLE, THEMES, Theme
+from mrcore.testing.stories.computation import INPUT_BYTES, TASKS_MAX, expected_results, task_specs
+from mrcore.testing.stories.themes import RETRYABLE_FAILURES, THEMES, Theme
 from mrcore.testing.world.faults import CALM, Faults
 from mrcore.wire.cluster_fields import RecordPosition
 
@@ -58,7 +58,7 @@ class WorkerPlan:
     false_progress: bool = False  # its heartbeats report arbitrary progress
     is_zombie: bool = False  # it keeps running attempts after losing its lease
     fails: float = 0.0  # the probability that an attempt fails
-    failures: tuple[FailureClass, ...] = MENDABLE
+    failures: tuple[FailureClass, ...] = RETRYABLE_FAILURES
     hangs: float = 0.0  # the probability that an attempt hangs
     forgets: float = 0.0  # the probability that an attempt vanishes, or is cancelled, without a report
     reregisters_ns: int = 0  # the interval at which it drops all attempts and registers again on the same connection
@@ -69,7 +69,7 @@ class WorkerPlan:
     port_fails_ns: int = 0  # the interval between outages of its data ports, during which heartbeats continue
 
 
-def honest(plan: WorkerPlan) -> WorkerPlan:
+def without_faults(plan: WorkerPlan) -> WorkerPlan:
     """Returns a copy of a worker's plan with all faults disabled."""
     return dataclasses.replace(
         plan,
@@ -121,7 +121,7 @@ class JobPlan:
     @property
     def reads(self) -> tuple[str, ...]:
         """The names of the jobs whose outputs this job reads."""
-        return tuple(dict.fromkeys([job for job, _ in _steps(self.stages)]))
+        return tuple(dict.fromkeys([job for job, _ in _external_inputs(self.stages)]))
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -172,13 +172,13 @@ def draw_scenario(seed: int) -> Scenario:
         speculation_started_ns=rng.choice((0, 1)) * S,
         speculation_done_min=rng.choice((1, 3)),
     )
-    workers = _workers(rng, theme)
+    workers = _draw_workers(rng, theme)
     jobs: list[JobPlan] = []
     for number in range(rng.choice(theme.jobs)):
-        jobs.append(_job(rng, theme, f"job-{number}", workers, calm_ns, jobs))
-    kinds = [kind for kind in theme.crash_kinds if _tossed(rng)] or theme.crash_kinds[:1]
+        jobs.append(_draw_job(rng, theme, f"job-{number}", workers, calm_ns, jobs))
+    kinds = [kind for kind in theme.crash_kinds if _coin_flip(rng)] or theme.crash_kinds[:1]
     crashes = [(rng.randrange(calm_ns), rng.choice(kinds)) for _ in range(rng.choice(theme.crashes))]
-    job_plans = tuple([_held(rng, job, jobs) for job in jobs])
+    job_plans = tuple([_hold_if_read(rng, job, jobs) for job in jobs])
     if theme.is_harsh:
         faults = theme.faults
     elif rng.random() < 0.9:
@@ -201,7 +201,7 @@ def draw_scenario(seed: int) -> Scenario:
     )
 
 
-def _tossed(rng: random.Random, chance: float = 0.5) -> bool:
+def _coin_flip(rng: random.Random, chance: float = 0.5) -> bool:
     return rng.random() < chance
 
 
@@ -211,20 +211,20 @@ _WORKER_FAULTS = (
 )  # fmt: skip
 
 
-def _workers(rng: random.Random, theme: Theme) -> tuple[WorkerPlan, ...]:
+def _draw_workers(rng: random.Random, theme: Theme) -> tuple[WorkerPlan, ...]:
     """Generates the workers of a scenario, each with a random subset of the enabled faults."""
     count = rng.randint(theme.workers_min, 6)
     hosts = rng.randint(1, count)
     local_output_chance = rng.choice(theme.keeps)
     builds = rng.choice(theme.builds)
-    is_disabled = {name: name not in theme.on and not _tossed(rng) for name in _WORKER_FAULTS}
-    failures = tuple([failure for failure in theme.failures if _tossed(rng)]) or theme.failures[:1]
+    is_disabled = {name: name not in theme.on and not _coin_flip(rng) for name in _WORKER_FAULTS}
+    failures = tuple([failure for failure in theme.failures if _coin_flip(rng)]) or theme.failures[:1]
     if rng.random() < theme.bad_input:
         failures += (FailureClass.BAD_INPUT,)
 
     def draw_fault(name: str, value: float, chance: float = 0.6) -> float:
         """Returns ``value`` with probability ``chance`` if the named fault is enabled, and otherwise 0."""
-        return value if _tossed(rng, chance) and not is_disabled[name] else 0
+        return value if _coin_flip(rng, chance) and not is_disabled[name] else 0
 
     return tuple(
         [
@@ -247,7 +247,7 @@ def _workers(rng: random.Random, theme: Theme) -> tuple[WorkerPlan, ...]:
                 reregisters_ns=int(draw_fault("reregister", rng.choice(theme.reregisters_s) * S)),
                 false_losses=draw_fault("false_loss", theme.false_losses),
                 drains=rng.random() < theme.drains,
-                is_child=_tossed(rng, 0.3),
+                is_child=_coin_flip(rng, 0.3),
                 build=f"build {rng.randrange(builds)}",
                 port_fails_ns=int(draw_fault("port", rng.choice(theme.ports_s) * S)),
             )
@@ -256,7 +256,7 @@ def _workers(rng: random.Random, theme: Theme) -> tuple[WorkerPlan, ...]:
     )
 
 
-def _job(
+def _draw_job(
     rng: random.Random,
     theme: Theme,
     name: str,
@@ -265,7 +265,9 @@ def _job(
     earlier: Sequence[JobPlan],
 ) -> JobPlan:
     """Generates a random job with its submission times, expected results and valid outcomes."""
-    stages = _linked(rng, theme, _stages(rng, theme, sorted({worker.host for worker in workers})), earlier)
+    stages = _link_to_earlier_jobs(
+        rng, theme, _draw_stages(rng, theme, sorted({worker.host for worker in workers})), earlier
+    )
     skip_bad_max = rng.choice((0, 0, 1, 3))
     attempts_max = rng.choice(theme.attempts_max)
     bad: dict[tuple[int, int], tuple[int, ...]] = {}
@@ -278,21 +280,25 @@ def _job(
         backoff_ns=rng.choice((S // 10, S)),
         backoff_ns_max=4 * S,
         skip_bad_max=skip_bad_max,
-        speculate=_tossed(rng, 0.7),
+        speculate=_coin_flip(rng, 0.7),
         weight=rng.choice((1, 1, 3)),
         timeout_ns=rng.choice(theme.timeout_s) * S,
-        build=_build(rng, workers),
+        build=_draw_build(rng, workers),
     )
     tasks = task_specs(rng.randrange(1 << 16), stages, bad, {job.name: job.stages for job in earlier})
-    outputs, counters = expect(tasks, {(job.name, *key): data for job in earlier for key, data in job.outputs.items()})
+    outputs, counters = expected_results(
+        tasks, {(job.name, *key): data for job in earlier for key, data in job.outputs.items()}
+    )
     cancel_ns = rng.randrange(1, calm_ns) if rng.random() < theme.cancels else 0
     submit_ns = rng.randrange(calm_ns // 2)
-    if source_submit_times := [job.submit_ns for job in earlier if any(job.name == name for name, _ in _steps(stages))]:
+    if source_submit_times := [
+        job.submit_ns for job in earlier if any(job.name == name for name, _ in _external_inputs(stages))
+    ]:
         # Often after the source jobs have finished.
         submit_ns = min(max(source_submit_times) + rng.randrange(calm_ns // 2), calm_ns)
     resubmit_times = [rng.randrange(submit_ns, calm_ns + 20 * S) for _ in range(rng.choice((0, 1, 3)))]
     resubmissions = [
-        (time_ns, _other_options(rng, theme, options, workers) if _tossed(rng) else options)
+        (time_ns, _other_options(rng, theme, options, workers) if _coin_flip(rng) else options)
         for time_ns in resubmit_times
     ]
     # Collect the outcomes that are valid under any of the submitted options.
@@ -304,7 +310,9 @@ def _job(
         outcomes |= set() if is_doomed else {"succeeded"}
     if cancel_ns:
         outcomes.add("cancelled")
-    if any(job.name == name and job.outcomes != ("succeeded",) for job in earlier for name, _ in _steps(stages)):
+    if any(
+        job.name == name and job.outcomes != ("succeeded",) for job in earlier for name, _ in _external_inputs(stages)
+    ):
         outcomes.add("failed")
     valid_outcomes = tuple(sorted(outcomes))
     return JobPlan(
@@ -312,13 +320,13 @@ def _job(
     )
 
 
-def _linked(
+def _link_to_earlier_jobs(
     rng: random.Random, theme: Theme, stages: tuple[StageSpec, ...], earlier: Sequence[JobPlan]
 ) -> tuple[StageSpec, ...]:
     """Returns the stages, with a random subset changed to read a stage of an earlier job."""
     linked = []
     for stage in stages:
-        if earlier and _tossed(rng, theme.links):
+        if earlier and _coin_flip(rng, theme.links):
             job = rng.choice(earlier)
             reads = ((job.name, rng.randrange(len(job.stages))),)
             stage = msgspec.structs.replace(stage, reads_steps=reads, hosts=())
@@ -326,19 +334,19 @@ def _linked(
     return tuple(linked)
 
 
-def _steps(stages: tuple[StageSpec, ...]) -> list[tuple[str, int]]:
+def _external_inputs(stages: tuple[StageSpec, ...]) -> list[tuple[str, int]]:
     """Returns (job, stage) for each stage of another job that these stages read."""
     return [read for stage in stages for read in stage.reads_steps]
 
 
-def _held(rng: random.Random, job: JobPlan, jobs: Sequence[JobPlan]) -> JobPlan:
+def _hold_if_read(rng: random.Random, job: JobPlan, jobs: Sequence[JobPlan]) -> JobPlan:
     """Returns the job's plan, changed to hold the job open if other jobs read it.
 
     A coin flip decides whether the client then fetches its outputs, or cancels it at the end.
     """
     if not any(job.name in other.reads for other in jobs):
         return job
-    is_fetched = _tossed(rng)
+    is_fetched = _coin_flip(rng)
     outcomes = job.outcomes if is_fetched else tuple(sorted({*job.outcomes, "cancelled"} - {"succeeded"}))
     return dataclasses.replace(
         job,
@@ -349,7 +357,7 @@ def _held(rng: random.Random, job: JobPlan, jobs: Sequence[JobPlan]) -> JobPlan:
     )
 
 
-def _build(rng: random.Random, workers: tuple[WorkerPlan, ...]) -> str:
+def _draw_build(rng: random.Random, workers: tuple[WorkerPlan, ...]) -> str:
     """Returns the build that a job requires: a random worker's build, or an empty string for any build."""
     return rng.choice(("", rng.choice(workers).build))
 
@@ -363,26 +371,26 @@ def _other_options(
         attempts_max=rng.choice((*theme.attempts_max, 5)),
         backoff_ns=rng.choice((S // 10, S, 2 * S)),
         skip_bad_max=rng.choice((0, 1, 3)),
-        speculate=_tossed(rng),
+        speculate=_coin_flip(rng),
         weight=rng.choice((1, 2, 5)),
         timeout_ns=rng.choice(theme.timeout_s) * S,
-        build=_build(rng, workers),
+        build=_draw_build(rng, workers),
     )
 
 
-def _stages(rng: random.Random, theme: Theme, hosts: list[str]) -> tuple[StageSpec, ...]:
+def _draw_stages(rng: random.Random, theme: Theme, hosts: list[str]) -> tuple[StageSpec, ...]:
     """Generates a job's stages as a chain or a random DAG. Every task fits on the smallest worker."""
     count = rng.randint(theme.stages_min, 4)
-    is_chain = _tossed(rng)
+    is_chain = _coin_flip(rng)
     tasks_max = min(TASKS_MAX if count < 3 else 6, theme.tasks_max)
     stages: list[StageSpec] = []
     for index in range(count):
         if is_chain or index < 2:
             reads: tuple[int, ...] = (index - 1,) if index else ()
         else:
-            reads = tuple([source for source in range(index) if _tossed(rng, 0.6)])
+            reads = tuple([source for source in range(index) if _coin_flip(rng, 0.6)])
         tasks = rng.randint(min(theme.tasks_min, tasks_max), tasks_max)
-        has_locality = not reads and _tossed(rng)
+        has_locality = not reads and _coin_flip(rng)
         stages.append(
             StageSpec(
                 tasks,

@@ -1,6 +1,6 @@
 """Runs one simulation (a "story"): a cluster executes a scenario, observers watch, and a :class:`Story` results.
 
-``checkers/laws.py`` runs simulations with the invariant checkers. A test can pass its own :class:`Witness`.
+``checkers/laws.py`` runs simulations with the invariant checkers. A test can pass its own :class:`SimulationObserver`.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.testing.world.trace import Trace
 
 
-class Witness(Observer):
+class SimulationObserver(Observer):
     """Observes a simulation: the events of the coordinator, across its restarts, and those of the workers.
 
     An exception from an observer aborts the simulation. A coordinator may crash before it reports a record as durable.
@@ -84,7 +84,7 @@ class Story:
         return outputs
 
 
-def play(seed: int, witnesses: Sequence[Witness] = (), trace: Trace | None = None) -> Story:
+def play(seed: int, witnesses: Sequence[SimulationObserver] = (), trace: Trace | None = None) -> Story:
     """Runs the simulation for a seed and returns its result, which is the same in every process.
 
     Args:
@@ -95,17 +95,19 @@ def play(seed: int, witnesses: Sequence[Witness] = (), trace: Trace | None = Non
     return play_scenario(draw_scenario(seed), witnesses, trace)
 
 
-def play_scenario(scenario: Scenario, witnesses: Sequence[Witness] = (), trace: Trace | None = None) -> Story:
+def play_scenario(
+    scenario: Scenario, witnesses: Sequence[SimulationObserver] = (), trace: Trace | None = None
+) -> Story:
     """Runs the simulation of a given scenario and returns its result; see :func:`play`."""
-    names = [name for name in dir(Witness) if name.startswith("on_")]
-    callbacks = {name: overridden(witnesses, Witness, name) for name in names}
+    names = [name for name in dir(SimulationObserver) if name.startswith("on_")]
+    callbacks = {name: overridden(witnesses, SimulationObserver, name) for name in names}
     cluster = Cluster(scenario, callbacks, trace)
     for observer in witnesses:
         observer.cluster = cluster
     cluster.run()
     is_over = cluster.is_over
     world = cluster.world
-    cluster.node.count_rows()
+    cluster.node.count_transitions()
     story = Story(scenario.seed, scenario, world.trace, world.coverage, cluster, is_over, world.clock.now_ns)
     for callback in callbacks["on_end"]:
         callback(story)

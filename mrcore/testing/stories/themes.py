@@ -30,7 +30,7 @@ FAULTS = Faults(
     DiskFaults(full=0.01, sync_fails=0.005, flip=0.02),
 )
 
-MENDABLE = (
+RETRYABLE_FAILURES = (
     FailureClass.USER_CODE,
     FailureClass.LOST_WORKER,
     FailureClass.OUT_OF_MEMORY,
@@ -99,7 +99,7 @@ class Theme:
     builds: tuple[int, ...] = (1, 1, 2)
     ports_s: tuple[int, ...] = (15, 40)
     links: float = 0.15
-    failures: tuple[FailureClass, ...] = MENDABLE
+    failures: tuple[FailureClass, ...] = RETRYABLE_FAILURES
     bad_input: float = 0.3
     lease_s: tuple[int, ...] = (4, 6, 10)
     avoid_s: tuple[int, ...] = (2, 10)
@@ -255,7 +255,7 @@ ZOMBIES = Theme(  # workers keep running after they were declared dead
     attempts_max=(200,),
 )
 
-BLINKS = Theme(  # connections break often and the coordinator crashes, so workers must resume their attempts
+RECONNECTS = Theme(  # connections break often and the coordinator crashes, so workers must resume their attempts
     calm_s=(60,),
     jobs=(3,),
     faults=dataclasses.replace(
@@ -294,7 +294,7 @@ THEMES = (
     *3 * (EXCLUSIONS,),
     *6 * (DISKS,),
     *2 * (ZOMBIES,),
-    *5 * (BLINKS,),
+    *5 * (RECONNECTS,),
     *3 * (STEPS,),
     *4 * (LATE_STEPS,),
     *4 * (PORTS,),

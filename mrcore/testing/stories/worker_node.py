@@ -79,14 +79,14 @@ class WorkerNode:
         self.host = host
         self.rng = context.world.rng_of(plan.name)
         self.process: WorkerProcess | None = None
-        self.lives = 0
+        self.start_count = 0
         self._report_death = report_death
         host.residents.append(self)
 
     def start(self) -> None:
         """Starts a process, if none runs and the host has power."""
         if self.process is None and self.host.is_up:
-            self.lives += 1
+            self.start_count += 1
             self.process = WorkerProcess(self)
 
     def die(self, kind: str, pause_ns: int) -> None:
@@ -98,7 +98,7 @@ class WorkerNode:
             if kind == "die_process" and process.plan.is_child and not world.is_calm:
                 process.count("reported_dead")
                 self._report_death(self.plan.name, process.bad_record())
-            process.end_life()
+            process.terminate()
             process.count(kind)
             world.say(self.plan.name, kind)
             world.network.crash(self.plan.name, silent=kind in ("die_machine", "power_cut"))

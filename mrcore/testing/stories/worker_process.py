@@ -15,7 +15,7 @@ from mrcore.testing.stories.attempt import SimulatedAttempt
 from mrcore.testing.stories.context import COORDINATOR, TOKEN
 from mrcore.testing.stories.held_files import HeldFiles
 from mrcore.testing.stories.ports import addresses_of
-from mrcore.testing.stories.scenario import honest
+from mrcore.testing.stories.scenario import without_faults
 from mrcore.wire import cluster_fields as fields
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.cluster_messages import FROM_COORDINATOR, FROM_COORDINATOR_BYTES_MAX, FROM_WORKER
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from mrcore.testing.world.connection import End
 
 S = 1_000_000_000
-_ENDS = (wire.AttemptFinished, wire.AttemptFailed)
+_RESULT_MESSAGES = (wire.AttemptFinished, wire.AttemptFailed)
 
 
 class WorkerProcess:
@@ -53,9 +53,9 @@ class WorkerProcess:
         self.context = node.context
         self.world = node.context.world
         self.rng: random.Random = node.rng
-        self.plan: WorkerPlan = node.plan if not self.world.is_calm else honest(node.plan)
+        self.plan: WorkerPlan = node.plan if not self.world.is_calm else without_faults(node.plan)
         self.name = node.plan.name
-        self.addresses = addresses_of(self.name, node.lives)
+        self.addresses = addresses_of(self.name, node.start_count)
         self.files = HeldFiles(self.host, self.name, self.context.outputs, keeps=self.plan.keeps_outputs)
         self.alive = True
         self.is_stalled = False
@@ -74,7 +74,7 @@ class WorkerProcess:
         self._schedule_faults()
         self._connect()
 
-    def end_life(self) -> None:
+    def terminate(self) -> None:
         """Kills the process and its attempts, so that none of its scheduled callbacks runs."""
         self.alive = False
         del self.context.outputs.holders[self.name]
@@ -87,36 +87,36 @@ class WorkerProcess:
 
     def after(self, delay_ns: int, callback: Callable[..., object], *args: Any) -> Timer:
         """Schedules a callback after a delay on the host's clock. It is dropped if the process has died by then."""
-        return self.host.clock.after(delay_ns, self._do, callback, args)
+        return self.host.clock.after(delay_ns, self._run_callback, callback, args)
 
-    def _do(self, callback: Callable[..., object], args: tuple[Any, ...]) -> None:
+    def _run_callback(self, callback: Callable[..., object], args: tuple[Any, ...]) -> None:
         """Runs a callback now, defers it while the process is stalled, or drops it if the process is dead."""
         if not self.alive:
             return
         if self.is_stalled:
-            self.world.clock.at(self.woke_ns, self._do, callback, args)
+            self.world.clock.at(self.woke_ns, self._run_callback, callback, args)
             return
         callback(*args)
 
     # Called by attempts
 
-    def say(self, message: wire.FromWorker, end: End | None = None) -> None:
+    def send(self, message: wire.FromWorker, end: End | None = None) -> None:
         """Sends a message on ``end`` if that is open, or else on the current connection; without either, drops it.
 
         An attempt's result is also kept for resending until the coordinator acknowledges it.
         """
         if not isinstance(message, wire.Register) and getattr(message, "generation", 0) == self.generation:
-            if isinstance(message, _ENDS):
+            if isinstance(message, _RESULT_MESSAGES):
                 self._lease.keep(message)
             if not self._is_registered:
                 return
         end = end if end is not None and end.open else self._end
-        if end.open and (end is not self._end or self._is_known):
+        if end.open and (end is not self._end or self._is_authenticated):
             end.send(self._frames.encode(FROM_WORKER.encode(message)))
 
     def remembers(self, attempt: AttemptId) -> bool:
         """Returns whether an attempt is still running here, or has a result that will be resent."""
-        return attempt in self.runs or attempt in self._lease.unheard()
+        return attempt in self.runs or attempt in self._lease.unacknowledged()
 
     def finished(self, run: SimulatedAttempt) -> None:
         """Removes an attempt that has ended, and notifies the observers."""
@@ -126,7 +126,7 @@ class WorkerProcess:
         elif run in self._zombies:
             self._zombies.remove(run)
             self.count("zombie_finish")
-        self.context.tell("on_attempt_ended", self, run)
+        self.context.notify_observers("on_attempt_ended", self, run)
 
     def bad_record(self) -> bytes:
         """Returns the name of the record that may have killed this process, or empty bytes if that is ambiguous."""
@@ -136,7 +136,7 @@ class WorkerProcess:
     def report_false_loss(self, name: str, generation: int) -> None:
         """Reports a valid input as corrupt, as an injected fault."""
         self.count("false_loss")
-        self.say(wire.OutputLost(generation, name, LossReason.CORRUPT, None))
+        self.send(wire.OutputLost(generation, name, LossReason.CORRUPT, None))
 
     # The connection
 
@@ -146,41 +146,41 @@ class WorkerProcess:
         now_ns = world.clock.now_ns
         self._handshake = Handshake(Role.WORKER, self.name, TOKEN, self.rng.randbytes(32), now_ns + TIMEOUT_NS)
         self._frames = StampedFrames(self.context.clock_of(self.host.name), FROM_COORDINATOR_BYTES_MAX)
-        self._is_known = False
+        self._is_authenticated = False
         self._end = world.network.connect(self.name, COORDINATOR, self)
         self._resumes = 0  # the generation whose attempts the last registration listed
-        self._patience = self.after(TIMEOUT_NS + 1, self._give_up, self._end)
+        self._handshake_timer = self.after(TIMEOUT_NS + 1, self._on_handshake_timeout, self._end)
 
-    def _give_up(self, end: End) -> None:
-        if end is self._end and not self._is_known and end.open:
+    def _on_handshake_timeout(self, end: End) -> None:
+        if end is self._end and not self._is_authenticated and end.open:
             end.abort()
             self._lose_connection("refused")
 
     def on_connected(self, end: End) -> None:
         """Begins the handshake."""
-        self._do(self._greet, (end,))
+        self._run_callback(self._start_handshake, (end,))
 
     def on_bytes(self, end: End, data: bytes) -> None:
         """Handles bytes received from the coordinator."""
-        self._do(self._receive, (end, data))
+        self._run_callback(self._receive, (end, data))
 
     def on_closed(self, end: End, why: str) -> None:
         """Schedules a reconnect after the connection has ended."""
-        self._do(self._closed, (end,))
+        self._run_callback(self._closed, (end,))
 
-    def _greet(self, end: End) -> None:
+    def _start_handshake(self, end: End) -> None:
         if end is self._end and end.open:
             end.send(self._handshake.handle_start(self.world.clock.now_ns).send)
 
     def _closed(self, end: End) -> None:
         if end is self._end:
-            self._lose_connection("disconnected" if self._is_known else "refused")
+            self._lose_connection("disconnected" if self._is_authenticated else "refused")
 
     def _receive(self, end: End, data: bytes) -> None:
         """Feeds received bytes to the handshake, registers once it succeeds, and then handles each message."""
         if end is not self._end or not end.open:
             return  # an abandoned connection
-        if not self._is_known:
+        if not self._is_authenticated:
             step = self._handshake.handle_bytes(data, self.world.clock.now_ns)
             if step.send:
                 end.send(step.send)
@@ -190,9 +190,9 @@ class WorkerProcess:
                 return
             if step.peer is None:
                 return
-            self._is_known = True
+            self._is_authenticated = True
             data = step.rest
-            self._patience.cancel()
+            self._handshake_timer.cancel()
             if self._zombies and not self.generation and self.rng.random() < 0.8:
                 self.count("register_late")
                 self._beat_as_zombie(self._zombies[-1].generation, end)
@@ -200,18 +200,18 @@ class WorkerProcess:
             else:
                 self._register()
         for payload in self._frames.feed(data):
-            self._hear(FROM_COORDINATOR.decode(payload))
+            self._handle_message(FROM_COORDINATOR.decode(payload))
             if not self.alive or end is not self._end:
                 return
 
     def _lose_connection(self, kind: str) -> None:
         """Marks the connection as lost, counts that as ``kind``, and schedules a reconnect."""
         self.count(kind)
-        self._patience.cancel()
+        self._handshake_timer.cancel()
         if self.plan.is_zombie and self.rng.random() < 0.5:
             self._give_up_attempts()
         pause_ns = self.rng.randint(0, 2 * S) if not self.world.is_calm else S // 10
-        self._is_known = False
+        self._is_authenticated = False
         self._is_registered = False
         self.after(pause_ns, self._reconnect, self._end)
 
@@ -226,13 +226,13 @@ class WorkerProcess:
         lease = self._lease
         addresses = self.addresses if plan.keeps_outputs else ()
         running = self._running()
-        running += tuple([fields.RunningAttempt(name, 0) for name in lease.unheard() if name not in self.runs])
+        running += tuple([fields.RunningAttempt(name, 0) for name in lease.unacknowledged() if name not in self.runs])
         if running:
             self.count("resume")
         lease.register(self.host.clock.now_ns)
         self._resumes = self.generation
         capacity = (plan.slots, plan.memory_bytes)
-        self.say(wire.Register(self.name, lease.generation, *capacity, plan.host, addresses, running, plan.build))
+        self.send(wire.Register(self.name, lease.generation, *capacity, plan.host, addresses, running, plan.build))
 
     def _running(self) -> tuple[fields.RunningAttempt, ...]:
         """Returns the running attempts with their progress, for a heartbeat or a registration."""
@@ -241,13 +241,13 @@ class WorkerProcess:
 
     # The lease
 
-    def _hear(self, message: object) -> None:
+    def _handle_message(self, message: object) -> None:
         """Handles a message from the coordinator, ignoring commands for a stale generation."""
         match message:
             case wire.Registered():
-                self._begin(message)
+                self._on_registered(message)
             case wire.Heard():
-                self._lease.hear(message)
+                self._lease.acknowledge(message)
             case wire.LeaseLost(generation) if generation == self.generation:
                 self.count("lease_lost")
                 self._lose_lease()
@@ -264,7 +264,7 @@ class WorkerProcess:
                 self.count("forget_job")
                 self.files.forget(message.job)
 
-    def _begin(self, message: wire.Registered) -> None:
+    def _on_registered(self, message: wire.Registered) -> None:
         """Adopts a newly granted lease, resends unacknowledged results, and starts the heartbeats."""
         lease = self._lease
         assert message.generation > lease.generation, (
@@ -278,37 +278,37 @@ class WorkerProcess:
         self.generation = message.generation
         self._heartbeat_ns = message.heartbeat_ns
         self._is_registered = True
-        self.files.begin_anew()
+        self.files.mark_all_unreported()
         self.world.say(self.name, "generation", message.generation)
         for run in self.runs.values():
             run.generation = message.generation
             run.end = self._end
         for result in results:
             self.count("say_again")
-            self.say(result)
+            self.send(result)
         if self._is_draining:
-            self.say(wire.Drain(message.generation, 10 * S))
-        self.after(message.heartbeat_ns, self._beat, message.generation)
+            self.send(wire.Drain(message.generation, 10 * S))
+        self.after(message.heartbeat_ns, self._send_heartbeat, message.generation)
         self._watch_lease(message.generation)
 
-    def _beat(self, generation: int) -> None:
+    def _send_heartbeat(self, generation: int) -> None:
         """Sends a heartbeat and schedules the next, or shuts down if a drain has finished."""
-        if generation != self.generation or not self._is_registered or self._is_over():
+        if generation != self.generation or not self._is_registered or self._expire_lease_if_due():
             return
         if self._is_draining and not self.runs:
             self._leave()
             return
         sequence = self._lease.beat(self.host.clock.now_ns)
         free_bytes = self.plan.memory_bytes
-        self.say(wire.Heartbeat(generation, sequence, self._running(), free_bytes, self.files.listed()))
-        self.after(self._heartbeat_ns, self._beat, generation)
+        self.send(wire.Heartbeat(generation, sequence, self._running(), free_bytes, self.files.take_unreported()))
+        self.after(self._heartbeat_ns, self._send_heartbeat, generation)
 
     def _watch_lease(self, generation: int) -> None:
         """Polls the lease and aborts the attempts when it expires, even while disconnected."""
-        if generation == self.generation and not self._is_over():
+        if generation == self.generation and not self._expire_lease_if_due():
             self.after(max(0, self._lease.ends_ns - self.host.clock.now_ns) or S, self._watch_lease, generation)
 
-    def _is_over(self) -> bool:
+    def _expire_lease_if_due(self) -> bool:
         """Aborts the attempts if the lease has expired, and returns whether it did. A zombie may miss the expiry."""
         if self.host.clock.now_ns < self._lease.ends_ns or (self.plan.is_zombie and self.rng.random() < 0.7):
             return False
@@ -334,7 +334,7 @@ class WorkerProcess:
         self._lose_connection("disconnected")
 
     def _register_again(self, end: End) -> None:
-        if end is self._end and end.open and self._is_known and not self.generation:
+        if end is self._end and end.open and self._is_authenticated and not self.generation:
             self._register()
 
     def _give_up_attempts(self) -> None:
@@ -358,7 +358,7 @@ class WorkerProcess:
         running = tuple([fields.RunningAttempt(run.attempt, 0) for run in runs])
         if running:
             self.count("zombie_heartbeat")
-            self.say(wire.Heartbeat(generation, 1 << 20, running, 0), end)
+            self.send(wire.Heartbeat(generation, 1 << 20, running, 0), end)
             self.after(self.rng.randint(1, 2 * S), self._beat_as_zombie, generation, end)
 
     # Attempts
@@ -371,7 +371,7 @@ class WorkerProcess:
         name = str(message.attempt)
         run = SimulatedAttempt(self, message, name, self._end)
         self.runs[message.attempt] = run
-        self.context.tell("on_attempt_started", self, run)
+        self.context.notify_observers("on_attempt_started", self, run)
 
     def _cancel(self, message: wire.CancelAttempt) -> None:
         """Stops an attempt, removes its output, and confirms the cancellation unless a fault suppresses that."""
@@ -387,7 +387,7 @@ class WorkerProcess:
             self.count("forget")
             return
         failure = FailureClass.CANCELLED
-        self.say(wire.AttemptFailed(message.attempt, message.generation, failure, "", message.reason.value))
+        self.send(wire.AttemptFailed(message.attempt, message.generation, failure, "", message.reason.value))
 
     # Injected faults
 
@@ -398,7 +398,7 @@ class WorkerProcess:
         if self.plan.stalls_ns:
             self._after_about(self.plan.stalls_ns, self._stall_repeatedly)
         if self.plan.reregisters_ns:
-            self._after_about(self.plan.reregisters_ns, self._begin_anew_repeatedly)
+            self._after_about(self.plan.reregisters_ns, self._reregister_repeatedly)
         if self.plan.drains:
             self._after_about(6 * S, self.drain)
 
@@ -420,9 +420,9 @@ class WorkerProcess:
         self.stall(self.rng.randint(1, 20 * S))
         self._after_about(self.plan.stalls_ns, self._stall_repeatedly)
 
-    def _begin_anew_repeatedly(self) -> None:
-        self._after_about(self.plan.reregisters_ns, self._begin_anew_repeatedly)
-        self.begin_anew()
+    def _reregister_repeatedly(self) -> None:
+        self._after_about(self.plan.reregisters_ns, self._reregister_repeatedly)
+        self.reregister()
 
     def stall(self, stall_ns: int) -> None:
         """Pauses the process for ``stall_ns``. Callbacks that become due meanwhile run afterwards."""
@@ -433,7 +433,7 @@ class WorkerProcess:
     def _wake(self) -> None:
         self.is_stalled = False
 
-    def begin_anew(self) -> None:
+    def reregister(self) -> None:
         """Aborts all attempts and registers again on the same connection. A zombie may reconnect instead."""
         if self._is_registered and self._end.open:
             self.count("reregister")
@@ -450,11 +450,11 @@ class WorkerProcess:
         if self._is_registered and not self._is_draining:
             self.count("drain")
             self._is_draining = True
-            self.say(wire.Drain(self.generation, 10 * S))
+            self.send(wire.Drain(self.generation, 10 * S))
 
     def _leave(self) -> None:
         """Says goodbye to the coordinator and exits, after a drain."""
         self.count("goodbye")
-        self.say(wire.Goodbye(self.generation, "drained"))
+        self.send(wire.Goodbye(self.generation, "drained"))
         self._end.close()
         self._node.die("die_process", self.rng.randint(0, 5 * S))

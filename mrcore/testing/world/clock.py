@@ -50,7 +50,7 @@ class Timer:
         if self._callback is not None:
             self._callback = None
             self._args = ()
-            self._clock._forget_one()
+            self._clock._on_timer_cancelled()
 
 
 class Clock:
@@ -125,7 +125,7 @@ class Clock:
             self.now_ns = until_ns
         return event_count
 
-    def _forget_one(self) -> None:
+    def _on_timer_cancelled(self) -> None:
         """Counts a cancelled timer, and compacts a large heap once more than half of its timers are cancelled."""
         self._cancelled += 1
         if self._cancelled * 2 > len(self._heap) > _COMPACT_MIN:  # most are leases that were renewed
@@ -181,7 +181,7 @@ class NodeClock:
             self._set_drift(rng.randint(-faults.drift_ppm_max, faults.drift_ppm_max))
             coverage.add("clock.drift")
         if faults.jump_interval_ns:
-            self._await_jump(faults, rng, coverage)
+            self._schedule_jump(faults, rng, coverage)
 
     def calm(self) -> None:
         """Stops the clock's jumps and drift. Its offset remains."""
@@ -190,16 +190,16 @@ class NodeClock:
             self._timer = None
         self._set_drift(0)
 
-    def _await_jump(self, faults: ClockFaults, rng: random.Random, coverage: Coverage) -> None:
+    def _schedule_jump(self, faults: ClockFaults, rng: random.Random, coverage: Coverage) -> None:
         delay_ns = rng.randint(1, 2 * faults.jump_interval_ns)
-        self._timer = self._clock.after(delay_ns, self._jump_and_await, faults, rng, coverage)
+        self._timer = self._clock.after(delay_ns, self._jump_and_reschedule, faults, rng, coverage)
 
-    def _jump_and_await(self, faults: ClockFaults, rng: random.Random, coverage: Coverage) -> None:
+    def _jump_and_reschedule(self, faults: ClockFaults, rng: random.Random, coverage: Coverage) -> None:
         backward = rng.random() < 0.5
         size_ns = rng.randint(1, faults.jump_ns_max)
         self.jump(-size_ns if backward else size_ns)
         coverage.add("clock.jump_backward" if backward else "clock.jump_forward")
-        self._await_jump(faults, rng, coverage)
+        self._schedule_jump(faults, rng, coverage)
 
     def _set_drift(self, drift_ppm: int) -> None:
         """Changes the drift from now on, without changing the clock's current reading."""

@@ -30,7 +30,7 @@ BUFFER_BYTES_MAX = 64 << 20
 """The maximum bytes in flight in one direction. A sender that exceeds it is disconnected, as if by a timeout."""
 
 
-UNREAD = 0.2
+RESET_ON_DEATH_CHANCE = 0.2
 """The probability that a dying process has unread bytes, so that its peer sees a reset instead of a close."""
 
 
@@ -112,21 +112,21 @@ class End:
 
     def close(self) -> None:
         """Closes the connection gracefully: the peer receives the bytes in flight, and is then notified."""
-        self._leave("closed")
+        self._shut_down("closed")
 
     def abort(self) -> None:
         """Resets the connection: the bytes in flight are dropped, and the peer is notified."""
         self._out.buffer.clear()
-        self._leave("reset")
+        self._shut_down("reset")
 
-    def _leave(self, why: str) -> None:
+    def _shut_down(self, why: str) -> None:
         """Closes this side, and notifies the peer with the reason ``why`` after the bytes in flight."""
         if self.open:
             self.open = False
             self._network.ended(self, why)
             self._out.finish(why)
 
-    def learn(self, why: str) -> None:
+    def notify_closed(self, why: str) -> None:
         """Marks this side as closed and notifies its receiver, unless it is already closed."""
         if self.open:
             self.open = False
@@ -134,10 +134,10 @@ class End:
             if self.receiver is not None:
                 self.receiver.on_closed(self, why)
 
-    def learn_later(self, why: str, delay_ns_max: int) -> None:
+    def notify_closed_later(self, why: str, delay_ns_max: int) -> None:
         """Notifies this side that the connection has ended, after a random delay of up to ``delay_ns_max``."""
         network = self._network
-        network.clock.after(network.rng.randint(0, delay_ns_max), self.learn, why)
+        network.clock.after(network.rng.randint(0, delay_ns_max), self.notify_closed, why)
 
     def established(self) -> None:
         """Starts delivering this side's bytes, now that the connection is established."""
@@ -157,22 +157,22 @@ class End:
         if not arrives:
             self._out.buffer.clear()
         if silence_ns_max:
-            self.other.learn_later("timeout", silence_ns_max)
+            self.other.notify_closed_later("timeout", silence_ns_max)
         else:
-            self._out.finish("reset" if self._network.rng.random() < UNREAD else "closed")
+            self._out.finish("reset" if self._network.rng.random() < RESET_ON_DEATH_CHANCE else "closed")
 
 
 class _Pipe:
     """One direction of a connection: the bytes in flight, and the pending close."""
 
-    __slots__ = ("_cut_off", "_end", "_finish", "_network", "_timer", "buffer", "held")
+    __slots__ = ("_cut_off", "_end", "_close_reason", "_network", "_timer", "buffer", "held")
 
     def __init__(self, network: NetworkState, end: End) -> None:
         self._network = network
         self._end = end  # the sending side
         self.buffer = bytearray()
         self.held = True  # paused by a partition, or until the connection is established
-        self._finish = ""  # reported to the receiver after the last byte; empty while open
+        self._close_reason = ""  # reported to the receiver after the last byte; empty while open
         self._cut_off = False  # whether newly sent bytes are dropped
         self._timer: Timer | None = None
 
@@ -189,31 +189,31 @@ class _Pipe:
 
     def finish(self, why: str) -> None:
         """Closes the pipe. The receiver is notified with the reason ``why`` after the bytes in flight."""
-        if not self._finish and not self._cut_off:
-            self._finish = why
+        if not self._close_reason and not self._cut_off:
+            self._close_reason = why
             self.wake()
 
     def cut_off(self) -> None:
         """Silently drops the bytes in flight and all bytes sent later."""
         self.buffer.clear()
         self._cut_off = True
-        self._stop()
+        self._cancel_delivery()
 
     def wake(self) -> None:
         """Schedules the next delivery, if there is something to deliver and the pipe is not paused."""
-        if self._timer is None and not self.held and (self.buffer or self._finish):
+        if self._timer is None and not self.held and (self.buffer or self._close_reason):
             faults = self._network.faults
             rng = self._network.rng
             delay_ns_min = faults.delay_ns_min
             delay_ns = delay_ns_min + int(rng.random() * (faults.delay_ns_max - delay_ns_min))
             self._timer = self._network.clock.after(delay_ns, self._deliver)
 
-    def _stop(self) -> None:
+    def _cancel_delivery(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
 
-    def _wait_long(self, delay_ns_max: int, skip_faults: bool = False) -> None:
+    def _delay_delivery(self, delay_ns_max: int, skip_faults: bool = False) -> None:
         """Schedules the next delivery after a random delay of up to ``delay_ns_max``."""
         network = self._network
         self._timer = network.clock.after(network.rng.randint(1, delay_ns_max), self._deliver, skip_faults)
@@ -236,9 +236,9 @@ class _Pipe:
         if fault == "cut":
             self._hand_over(network.rng.randrange(1, size))
         elif fault == "slow":
-            self._wait_long(network.faults.slow_ns_max, True)
+            self._delay_delivery(network.faults.slow_ns_max, True)
         elif fault == "clog":
-            self._wait_long(network.faults.clog_ns_max)
+            self._delay_delivery(network.faults.clog_ns_max)
         else:
             self._break(fault)
 
@@ -250,13 +250,13 @@ class _Pipe:
             del self.buffer[:size]
             if other.open and other.receiver is not None:
                 other.receiver.on_bytes(other, data)
-        if self.buffer or not self._finish:
+        if self.buffer or not self._close_reason:
             self.wake()
         else:
             # The pipe is closed and drained.
             self._cut_off = True
             self.held = True
-            other.learn(self._finish)
+            other.notify_closed(self._close_reason)
 
     def _break(self, fault: str) -> None:
         """Breaks the connection. The fault determines which bytes still arrive, and when each side is notified."""
@@ -266,17 +266,17 @@ class _Pipe:
         faults = network.faults
         rng = network.rng
         far._out.cut_off()
-        self._stop()
+        self._cancel_delivery()
         if fault == "break_delivered":
-            self._finish = "reset"
+            self._close_reason = "reset"
             self._hand_over(len(self.buffer))
-            near.learn_later("reset", faults.delay_ns_max)
+            near.notify_closed_later("reset", faults.delay_ns_max)
         elif fault == "late":
-            self._finish = "reset"
-            self._wait_long(faults.late_ns_max)
-            near.learn("reset")
+            self._close_reason = "reset"
+            self._delay_delivery(faults.late_ns_max)
+            near.notify_closed("reset")
         else:  # break_lost, half_open, overflow
             self.cut_off()
             first, last = (near, far) if rng.random() < 0.5 else (far, near)
-            last.learn_later("timeout", faults.silence_ns_max if fault == "half_open" else faults.delay_ns_max)
-            first.learn_later("reset", faults.delay_ns_max)
+            last.notify_closed_later("timeout", faults.silence_ns_max if fault == "half_open" else faults.delay_ns_max)
+            first.notify_closed_later("reset", faults.delay_ns_max)

@@ -107,27 +107,27 @@ class SimulatedDisk:
         """Returns the content of the file at a path, creating the file if needed."""
         content = self._names.live.get(path)
         if content is None:
-            self._change()
+            self._maybe_cut_power()
             content = Content(self._block_bytes)
             self._names.add(path, content)
         return content
 
     def _rename(self, source: str, target: str) -> None:
-        self._check_there(source)
-        self._change()
+        self._check_exists(source)
+        self._maybe_cut_power()
         if source != target:
-            self._free(target)
+            self._keep_as_stale_data(target)
             self._names.rename(source, target)
 
     def _unlink(self, path: str) -> None:
-        self._check_there(path)
-        self._change()
-        self._free(path)
+        self._check_exists(path)
+        self._maybe_cut_power()
+        self._keep_as_stale_data(path)
         self._names.remove(path)
 
     def _sync_directory(self, directory: str) -> None:
         """Makes a directory's entries durable, unless an I/O error or a power failure is injected."""
-        self._change(self._names.sync, directory)
+        self._maybe_cut_power(self._names.sync, directory)
         if self.rng.random() < self._faults.sync_fails:
             self._count("sync_directory_fails")
             raise _error(errno.EIO)
@@ -148,19 +148,19 @@ class SimulatedDisk:
             free_bytes = self.rng.randrange(free_bytes + 1)
         if self._operations_left == 0:
             data = data[: self.rng.randint(0, free_bytes)]
-        self._change(self._put, content, offset, data)
+        self._maybe_cut_power(self._put, content, offset, data)
         self._put(content, offset, data[:free_bytes])
         if free_bytes < len(data):
             self._count("full")
             raise _error(errno.ENOSPC)
 
     def _truncate(self, content: Content, size: int) -> None:
-        self._change()
+        self._maybe_cut_power()
         content.truncate(size)
 
     def _sync(self, content: Content) -> None:
         """Makes a file durable, unless an I/O error or a power failure is injected."""
-        self._change(content.sync)
+        self._maybe_cut_power(content.sync)
         if self.rng.random() < self._faults.sync_fails:
             self._count("sync_fails")
             self._count(*content.fail_sync(self.rng, self._stale))
@@ -171,17 +171,17 @@ class SimulatedDisk:
         if data:
             content.write(offset, data)
 
-    def _free(self, path: str) -> None:
+    def _keep_as_stale_data(self, path: str) -> None:
         """Saves the start of a file that is being deleted, so that it can reappear in unwritten blocks."""
         content = self._names.live.get(path)
         if content is not None:
             self._stale = bytes(content.live[:STALE_BYTES_MAX])
 
-    def _check_there(self, path: str) -> None:
+    def _check_exists(self, path: str) -> None:
         if path not in self._names.live:
             raise _error(errno.ENOENT)
 
-    def _change(self, partial_effect: Callable[..., None] | None = None, *args: object) -> None:
+    def _maybe_cut_power(self, partial_effect: Callable[..., None] | None = None, *args: object) -> None:
         """Raises PowerCutError if a power failure is due, after running ``partial_effect(*args)`` half of the time."""
         if self._operations_left is None:
             return
@@ -223,30 +223,30 @@ class SimulatedDirectory:
         Raises:
             BlockingIOError: another handle holds the lock.
         """
-        disk = self._alive()
+        disk = self._checked_disk()
         if disk._locks.setdefault(self._name, self) is not self:
             raise BlockingIOError(errno.EWOULDBLOCK, os.strerror(errno.EWOULDBLOCK))
 
     def names(self) -> list[str]:
         """Returns the names of the files, sorted."""
-        return self._alive()._names.inside(self._name)
+        return self._checked_disk()._names.inside(self._name)
 
     def open(self, name: str) -> SimulatedFile:
         """Opens a file, creating it empty if it does not exist."""
-        path = self._at(name)
-        return SimulatedFile(self._alive(), path, self._disk._open(path))
+        path = self._path_of(name)
+        return SimulatedFile(self._checked_disk(), path, self._disk._open(path))
 
     def rename(self, source: str, target: str) -> None:
         """Renames a file, replacing any existing target."""
-        self._alive()._rename(self._at(source), self._at(target))
+        self._checked_disk()._rename(self._path_of(source), self._path_of(target))
 
     def unlink(self, name: str) -> None:
         """Deletes a file. Its space is freed immediately."""
-        self._alive()._unlink(self._at(name))
+        self._checked_disk()._unlink(self._path_of(name))
 
     def sync_directory(self) -> None:
         """Makes the directory's entries durable."""
-        self._alive()._sync_directory(self._name)
+        self._checked_disk()._sync_directory(self._name)
 
     def close(self) -> None:
         """Closes the directory and releases its lock. A second call does nothing."""
@@ -254,13 +254,13 @@ class SimulatedDirectory:
             del self._disk._locks[self._name]
         self._boot = -1
 
-    def _alive(self) -> SimulatedDisk:
+    def _checked_disk(self) -> SimulatedDisk:
         """Returns the disk, or raises EBADF if this handle is closed or predates a power failure."""
         if self._boot != self._disk._boot:
             raise _error(errno.EBADF)
         return self._disk
 
-    def _at(self, name: str) -> str:
+    def _path_of(self, name: str) -> str:
         return f"{self._name}/{name}"
 
 
@@ -275,12 +275,12 @@ class SimulatedFile:
 
     def size(self) -> int:
         """Returns the file's size in bytes."""
-        self._alive()
+        self._checked_disk()
         return len(self._content.live)
 
     def read(self, offset: int, size: int) -> bytes:
         """Returns ``size`` bytes from ``offset``, or fewer at the end of the file."""
-        return self._alive()._read(self._path, self._content, offset, size)
+        return self._checked_disk()._read(self._path, self._content, offset, size)
 
     def write(self, offset: int, data: bytes | bytearray) -> None:
         """Writes all of ``data``.
@@ -288,7 +288,7 @@ class SimulatedFile:
         Raises:
             OSError: the disk is full. A prefix of the data may have been written.
         """
-        self._alive()._write(self._content, offset, bytes(data))
+        self._checked_disk()._write(self._content, offset, bytes(data))
 
     def append(self, data: bytes | bytearray) -> None:
         """Writes all of ``data`` at the end of the file."""
@@ -296,7 +296,7 @@ class SimulatedFile:
 
     def truncate(self, size: int) -> None:
         """Truncates the file to ``size`` bytes."""
-        self._alive()._truncate(self._content, size)
+        self._checked_disk()._truncate(self._content, size)
 
     def sync(self) -> None:
         """Makes the bytes and the size durable.
@@ -304,13 +304,13 @@ class SimulatedFile:
         Raises:
             OSError: the disk failed. Data written since the last sync may never become durable.
         """
-        self._alive()._sync(self._content)
+        self._checked_disk()._sync(self._content)
 
     def close(self) -> None:
         """Closes the file without syncing it."""
         self._boot = -1
 
-    def _alive(self) -> SimulatedDisk:
+    def _checked_disk(self) -> SimulatedDisk:
         """Returns the disk, or raises EBADF if this handle is closed or predates a power failure."""
         if self._boot != self._disk._boot:
             raise _error(errno.EBADF)

@@ -18,7 +18,7 @@ BLOCK_BYTES = (512, 4096)
 """The sizes of an atomic write: the sector sizes of old and new disks. Each crash picks one at random."""
 
 
-class Settled(NamedTuple):
+class CrashResult(NamedTuple):
     """The bytes on the disk after power failed, and the kinds of damage."""
 
     data: bytearray
@@ -110,7 +110,7 @@ class Content:
             if bit // 8 < len(data):
                 data[bit // 8] ^= 1 << bit % 8
 
-    def settle(self, rng: random.Random, stale: bytes = b"") -> Settled:
+    def settle(self, rng: random.Random, stale: bytes = b"") -> CrashResult:
         """Returns a random state that the file could have after a power failure now, and the kinds of damage.
 
         The first kind is lost_write (no changed block has its latest version), torn_write (some do) or kept_write (all
@@ -121,14 +121,14 @@ class Content:
             stale: data from a deleted file, which unwritten blocks may expose.
         """
         if not self._changes:
-            return Settled(bytearray(self._disk), ())
+            return CrashResult(bytearray(self._disk), ())
         block_size = rng.choice(self._block_bytes)
         # 0.0: all changes are lost; 1.0: all survive; None: random per block.
         survival = rng.choice((0.0, 1.0, None, None))
         filler = stale if rng.random() < 0.5 else b""
         filler_period = max(block_size, -(-len(filler) // block_size) * block_size)
         sizes = self._sizes()
-        size = _moment(sizes, rng, survival)
+        size = _surviving_version(sizes, rng, survival)
         data = bytearray(self._disk)
         _resize(data, size)
         kept_blocks = 0
@@ -136,7 +136,7 @@ class Content:
         holes = 0
         for index, changes in sorted(self._changed_blocks(block_size, max(sizes)).items()):
             start = index * block_size
-            applied_count = _moment(range(len(changes) + 1), rng, survival)
+            applied_count = _surviving_version(range(len(changes) + 1), rng, survival)
             if start >= size:
                 lost_blocks += start < sizes[-1]
                 continue
@@ -156,7 +156,7 @@ class Content:
             kind = "torn_write"
         else:
             kind = "kept_write"
-        return Settled(data, (kind, "stale_block" if filler else "zero_block") if holes else (kind,))
+        return CrashResult(data, (kind, "stale_block" if filler else "zero_block") if holes else (kind,))
 
     def _sizes(self) -> list[int]:
         """Returns the durable file size, followed by the size after each unsynced change."""
@@ -175,7 +175,7 @@ class Content:
         return blocks
 
 
-def _moment(versions: Sequence[int], rng: random.Random, survival: float | None) -> int:
+def _surviving_version(versions: Sequence[int], rng: random.Random, survival: float | None) -> int:
     """Returns the oldest version if ``survival`` is 0, the newest if it is 1, and a random one if it is None."""
     if survival is None:
         return rng.choice(versions)

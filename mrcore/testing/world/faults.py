@@ -100,7 +100,7 @@ def calm(profile: Profile) -> Profile:
     return dataclasses.replace(profile, **dict.fromkeys(SWITCHES[type(profile)], 0))
 
 
-def some(profile: Profile, rng: random.Random) -> Profile:
+def disable_random_faults(profile: Profile, rng: random.Random) -> Profile:
     """Returns a copy of a profile in which each kind of fault is disabled with probability 1/2."""
     disabled = [name for name in SWITCHES[type(profile)] if rng.random() < 0.5]
     return dataclasses.replace(profile, **dict.fromkeys(disabled, 0))
@@ -120,7 +120,11 @@ class Faults:
 
     def swarm(self, rng: random.Random) -> Faults:
         """Returns a copy in which each kind of fault is disabled with probability 1/2 (swarm testing)."""
-        return Faults(some(self.clock, rng), some(self.network, rng), some(self.disk, rng))
+        return Faults(
+            disable_random_faults(self.clock, rng),
+            disable_random_faults(self.network, rng),
+            disable_random_faults(self.disk, rng),
+        )
 
 
 CALM = Faults(calm(ClockFaults()), CALM_NETWORK, CALM_DISK)

@@ -93,7 +93,7 @@ class Network:
         self._stalled: dict[_Pipe, None] = {}
         self._timer: Timer | None = None
         self._rates: list[tuple[float, str]] = []
-        self._add_rates()
+        self._compute_fault_thresholds()
 
     def listen(self, node: str, accept: Callable[[End], Receiver]) -> None:
         """Makes a node accept connections. ``accept`` is called with each new endpoint and returns its receiver."""
@@ -150,7 +150,9 @@ class Network:
     def start_faults(self) -> None:
         """Starts creating and healing random partitions among the nodes that have listened or connected."""
         if self.faults.partition_interval_ns and self._timer is None:
-            self._timer = self.clock.after(self.rng.randint(1, 2 * self.faults.partition_interval_ns), self._divide)
+            self._timer = self.clock.after(
+                self.rng.randint(1, 2 * self.faults.partition_interval_ns), self._create_random_partition
+            )
 
     def calm(self) -> None:
         """Stops injecting faults and heals all partitions. Broken connections stay broken, even if unnoticed yet."""
@@ -158,7 +160,7 @@ class Network:
             self._timer.cancel()
             self._timer = None
         self.faults = calm(self.faults)
-        self._add_rates()
+        self._compute_fault_thresholds()
         for partition in list(self._partitions):
             self.heal(partition)
 
@@ -193,7 +195,7 @@ class Network:
     def ended(self, end: End, why: str) -> None:
         """Unregisters a closed endpoint, and traces the reason."""
         if self._ends.get(end.node, {}).pop(end.number, None) is not None:
-            self._say(end.node, why, end.peer, end.number)
+            self._add_to_trace(end.node, why, end.peer, end.number)
 
     # Creating connections and partitions
 
@@ -204,23 +206,23 @@ class Network:
             return
         if self.blocked(near.node, far.node) or self.blocked(far.node, near.node):
             self._count(near.node, "unreachable", far.node, near.number)
-            self.clock.after(CONNECT_TIMEOUT_NS, near.learn, "timeout")
+            self.clock.after(CONNECT_TIMEOUT_NS, near.notify_closed, "timeout")
         elif far.node not in self._listeners:
             self._count(near.node, "nobody_listens", far.node, near.number)
-            near.learn("refused")
+            near.notify_closed("refused")
         elif self.rng.random() < self.faults.refuse:
             self._count(near.node, "refuse", far.node, near.number)
-            near.learn("refused")
+            near.notify_closed("refused")
         else:
             self._ends[far.node][far.number] = far
-            self._say(near.node, "connected", far.node, near.number)
+            self._add_to_trace(near.node, "connected", far.node, near.number)
             far.receiver = self._listeners[far.node](far)
             near.established()
             far.established()
             if near.open and near.receiver is not None:
                 near.receiver.on_connected(near)
 
-    def _divide(self) -> None:
+    def _create_random_partition(self) -> None:
         """Splits the nodes into two random groups for a random time, and schedules the next partition."""
         nodes = list(self._ends)
         rng = self.rng
@@ -236,7 +238,7 @@ class Network:
     def _delay_ns(self) -> int:
         return self.rng.randint(self.faults.delay_ns_min, self.faults.delay_ns_max)
 
-    def _add_rates(self) -> None:
+    def _compute_fault_thresholds(self) -> None:
         """Computes the cumulative fault rates, so that a single random number selects a delivery's fault."""
         self._rates.clear()
         threshold = 0.0
@@ -249,8 +251,8 @@ class Network:
     def _count(self, node: str, kind: str, *words: str | int) -> None:
         """Counts a network event for coverage, and adds it to the trace."""
         self.coverage.add(f"network.{kind}")
-        self._say(node, kind, *words)
+        self._add_to_trace(node, kind, *words)
 
-    def _say(self, node: str, *words: str | int) -> None:
+    def _add_to_trace(self, node: str, *words: str | int) -> None:
         if self._trace is not None:
             self._trace.add(self.clock.now_ns, node, "network", *words)

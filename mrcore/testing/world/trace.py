@@ -33,13 +33,13 @@ class Trace:
         write: called with the text of all lines, in batches of a few thousand and on :meth:`flush`.
     """
 
-    __slots__ = ("_digest", "_done", "_kept", "_pending", "_write")
+    __slots__ = ("_digest", "_flushed_count", "_recent_lines", "_pending", "_write")
 
     def __init__(self, kept_max: int | None = KEPT_MAX, write: Callable[[str], object] | None = None) -> None:
         self._pending: list[tuple[int, str, tuple[Word, ...]]] = []
-        self._kept: collections.deque[str] = collections.deque(maxlen=kept_max)
+        self._recent_lines: collections.deque[str] = collections.deque(maxlen=kept_max)
         self._digest = hashlib.sha256()
-        self._done = 0
+        self._flushed_count = 0
         self._write = write
 
     def add(self, time_ns: int, node: str, *words: Word) -> None:
@@ -50,16 +50,16 @@ class Trace:
 
     def __len__(self) -> int:
         """Returns the number of lines added so far, including those that were not kept."""
-        return self._done + len(self._pending)
+        return self._flushed_count + len(self._pending)
 
     def flush(self) -> None:
         """Formats the buffered lines, adds them to the digest, and passes them to ``write``."""
-        lines = [_line(*entry) for entry in self._pending]
+        lines = [_format_line(*entry) for entry in self._pending]
         self._pending.clear()
-        self._done += len(lines)
+        self._flushed_count += len(lines)
         text = "".join(lines)
         self._digest.update(text.encode("utf-8", "backslashreplace"))
-        self._kept.extend(lines)
+        self._recent_lines.extend(lines)
         if self._write is not None:
             self._write(text)
 
@@ -71,18 +71,18 @@ class Trace:
     def text(self) -> str:
         """Returns the kept lines, preceded by the number of omitted lines if there are any."""
         self.flush()
-        dropped = self._done - len(self._kept)
-        return "".join(([f"... {dropped:,} lines before\n"] if dropped > 0 else []) + list(self._kept))
+        dropped = self._flushed_count - len(self._recent_lines)
+        return "".join(([f"... {dropped:,} lines before\n"] if dropped > 0 else []) + list(self._recent_lines))
 
 
-def _line(time_ns: int, node: str, words: tuple[Word, ...]) -> str:
+def _format_line(time_ns: int, node: str, words: tuple[Word, ...]) -> str:
     """Returns a trace line of seconds, node and words, with line breaks and other control characters escaped."""
     seconds, nanoseconds = divmod(time_ns, _SECOND_NS)
-    text = " ".join([word if isinstance(word, str) else _shown(word) for word in words])
+    text = " ".join([word if isinstance(word, str) else _format_word(word) for word in words])
     if not text.isprintable():
         text = "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)
     return f"{seconds}.{nanoseconds:09d} {node} {text}\n"
 
 
-def _shown(word: int | bytes) -> str:
+def _format_word(word: int | bytes) -> str:
     return word.decode("utf-8", "backslashreplace") if isinstance(word, bytes) else str(word)

@@ -7,8 +7,8 @@ import shlex
 import pytest
 
 from mrcore.cli.guesses import equivalents as known
-from mrcore.cli.guesses.recipes import written
-from mrcore.cli.parser import below
+from mrcore.cli.guesses.recipes import format_advice
+from mrcore.cli.parser import subcommand_parsers
 from mrcore.cli.parsing import build_parser, parse
 from mrcore.errors import UsageError
 
@@ -164,7 +164,7 @@ def test_a_guess_is_answered_with_commands_that_run(shell, guess):
 @pytest.mark.sampled(8)
 @pytest.mark.parametrize("recipe", RECIPES, ids=lambda recipe: recipe.purpose)
 def test_each_example_runs(shell, recipe):
-    advice = written([recipe], [])
+    advice = format_advice([recipe], [])
     if recipe.command.startswith("python "):
         assert shell.sh('"$PYTHON" -P ' + advice.partition(": python ")[2]).status == 0
     else:
@@ -173,7 +173,7 @@ def test_each_example_runs(shell, recipe):
 
 
 def test_no_table_has_what_exists_or_has_a_name_twice():
-    parsers = below(build_parser())
+    parsers = subcommand_parsers(build_parser())
     names = " ".join(known.COMMANDS).split()
     assert len(names) == len(set(names)) and not set(names) & set(parsers)
     for verb, options in known.OPTIONS_OF.items():

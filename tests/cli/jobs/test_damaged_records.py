@@ -63,12 +63,12 @@ def jobs(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     for _ in range(2):
         record = JobRecord.begin({"verb": "wordcount", "name": "x", "output": b"out", "workers": 2, "input_bytes": 5})
-        record.say("phase", name="map", step="p0", stage=0, tasks=2)
-        record.say("worker", worker="w0", pid=7)
-        record.say("start", attempt="p0.0.0.0", worker="w0", speculative=False)
-        record.say("note", attempt="p0.0.0.0", kind="log", text="hello")
+        record.log_event("phase", name="map", step="p0", stage=0, tasks=2)
+        record.log_event("worker", worker="w0", pid=7)
+        record.log_event("start", attempt="p0.0.0.0", worker="w0", speculative=False)
+        record.log_event("note", attempt="p0.0.0.0", kind="log", text="hello")
         Path(os.fsdecode(record.log_file("w0"))).write_bytes(b"printed\n")
-        record.say(
+        record.log_event(
             "end",
             attempt="p0.0.0.0",
             worker="w0",
@@ -81,9 +81,9 @@ def jobs(tmp_path, monkeypatch):
             spills=0,
             log=[0, 8],
         )
-        record.say("worker_ended", worker="w0", how="the step is over")
+        record.log_event("worker_ended", worker="w0", how="the step is over")
         record.progress(workers=1, failed=0, speculative=0, bytes_in=5, tasks={"map": [1, 2]})
-        record.say("counters", counters={"bytes_in": 5})
+        record.log_event("counters", counters={"bytes_in": 5})
         record.end("succeeded")
     return Path(os.fsdecode(record.folder))
 

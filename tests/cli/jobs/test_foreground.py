@@ -7,7 +7,7 @@ import pytest
 
 from mrcore.cli.jobs import foreground
 from mrcore.cli.parsing import parse
-from mrcore.cli.stop_requests import Requests
+from mrcore.cli.stop_requests import StopRequests
 
 JOB = b"""
 import mrcore as mr
@@ -24,7 +24,7 @@ def run(*args: str) -> int:
     arguments = parse(list(args))
     # which hears nothing
     arguments.command = ("mrcore", *args)
-    arguments.requests = Requests()
+    arguments.requests = StopRequests()
     return arguments.run(arguments, set())
 
 
@@ -32,7 +32,7 @@ def run(*args: str) -> int:
 def long(monkeypatch, tmp_path):
     """Every job takes long."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(foreground, "LONG_S", 0)
+    monkeypatch.setattr(foreground, "LONG_JOB_S", 0)
     monkeypatch.setattr(sys, "meta_path", sys.meta_path.copy())  # `run` puts a finder of modules there, for good
     (tmp_path / "x").write_bytes(b"a b\nb\n")
     (tmp_path / "counting_job.py").write_bytes(JOB)
@@ -65,7 +65,7 @@ def test_the_closing_line_is_omitted_without_an_output_or_when_quiet(long, capfd
 
 
 def test_a_short_job_prints_no_closing_line(long, capfd, monkeypatch):
-    monkeypatch.setattr(foreground, "LONG_S", 60)
+    monkeypatch.setattr(foreground, "LONG_JOB_S", 60)
     assert run("wordcount", "-o", "out", "x") == 0
     assert capfd.readouterr().err == ""
 

@@ -9,7 +9,7 @@ import time
 import pytest
 
 from mrcore.cli.jobs.jobs_logs import sections
-from mrcore.cli.printing.tables import clock, table
+from mrcore.cli.printing.tables import format_elapsed, table
 from mrcore.storage.job_history.history import JobRecord
 from mrcore.storage.job_history.history_reader import Event
 from mrcore.storage.job_history.history_replay import Replay
@@ -43,23 +43,23 @@ def printed(record, worker, text):
 def play(record):
     """Three map tasks: one prints, one dies with its worker and fails again, one is fast; then a reduce."""
     for worker, pid in (("w0", 11), ("w1", 12)):
-        record.say("worker", worker=worker, pid=pid)
-    record.say("phase", name="map", step=0, stage=0, tasks=3)
+        record.log_event("worker", worker=worker, pid=pid)
+    record.log_event("phase", name="map", step=0, stage=0, tasks=3)
     printed(record, "w0", b"imported\n")
-    record.say("start", attempt="p0.0.0.0", worker="w0", speculative=False)
-    record.say("start", attempt="p0.0.1.0", worker="w1", speculative=False)
+    record.log_event("start", attempt="p0.0.0.0", worker="w0", speculative=False)
+    record.log_event("start", attempt="p0.0.1.0", worker="w1", speculative=False)
     log = printed(record, "w0", b"of map 0 \xff\x00 without end")
-    record.say("note", attempt="p0.0.0.0", kind="log", text="half\nway")
-    record.say("end", attempt="p0.0.0.0", worker="w0", outcome="committed", bytes_in=100, bytes_out=9, log=log)
+    record.log_event("note", attempt="p0.0.0.0", kind="log", text="half\nway")
+    record.log_event("end", attempt="p0.0.0.0", worker="w0", outcome="committed", bytes_in=100, bytes_out=9, log=log)
     printed(record, "w1", b"last words\n")
-    record.say("worker_ended", worker="w1", how="killed by signal 9")
-    record.say("end", attempt="p0.0.1.0", worker="w1", outcome="lost", error="its worker died")
-    record.say("start", attempt="p0.0.1.1", worker="w0", speculative=False)
-    record.say("start", attempt="p0.0.2.0", worker="w2", speculative=True)
+    record.log_event("worker_ended", worker="w1", how="killed by signal 9")
+    record.log_event("end", attempt="p0.0.1.0", worker="w1", outcome="lost", error="its worker died")
+    record.log_event("start", attempt="p0.0.1.1", worker="w0", speculative=False)
+    record.log_event("start", attempt="p0.0.2.0", worker="w2", speculative=True)
     log = printed(record, "w0", b"Traceback\n")
-    record.say("end", attempt="p0.0.1.1", worker="w0", outcome="failed", error="ValueError: \x1b[31m", log=log)
-    record.say("end", attempt="p0.0.2.0", worker="w2", outcome="committed", log=[0, 0])
-    record.say("phase", name="reduce", step=0, stage=1, tasks=1)
+    record.log_event("end", attempt="p0.0.1.1", worker="w0", outcome="failed", error="ValueError: \x1b[31m", log=log)
+    record.log_event("end", attempt="p0.0.2.0", worker="w2", outcome="committed", log=[0, 0])
+    record.log_event("phase", name="reduce", step=0, stage=1, tasks=1)
 
 
 @pytest.fixture
@@ -101,7 +101,7 @@ class TestList:
             "out\\n\\xff",
         ]
         assert re.sub(r"\d+\.\d", "SECONDS", second).split() == [living.id, "running", "SECONDS", "s", "wordcount"]
-        living.say("phase", name="map", step=0, stage=0, tasks=4)
+        living.log_event("phase", name="map", step=0, stage=0, tasks=4)
         living.end("succeeded")
 
     def test_is_an_array_of_json(self, jobs, failed):
@@ -200,7 +200,7 @@ class TestShow:
 
     def test_finds_counters_in_the_events_of_a_job_that_crashed(self, jobs, state):
         record = JobRecord.begin({})
-        record.say("counters", counters={"words": 5})
+        record.log_event("counters", counters={"words": 5})
         record.end("succeeded")
         (state / record.id / "status.json").unlink()
         about = json.loads(jobs("show", "last", "--json")[0])
@@ -245,7 +245,7 @@ class TestLogs:
     def test_of_a_job_whose_tasks_did_not_start_are_whole_logs(self, jobs):
         record = JobRecord.begin({})
         printed(record, "w0", b"ImportError\n")
-        record.say("note", kind="log", text="of nobody")
+        record.log_event("note", kind="log", text="of nobody")
         record.end("failed", "no")
         assert jobs("logs", "last") == ("ImportError\nlog: of nobody\n", "==> w0, outside of tasks <==\n")
         assert jobs("logs", "last", "--task", "map/0", status=2)[1].endswith("none of its tasks started\n")
@@ -253,9 +253,9 @@ class TestLogs:
     def test_of_two_workers_have_a_map_task_before_the_reduce_task_that_needs_it(self, shell):
         record = JobRecord.begin({})
         for attempt, worker in (("p0.0.0.0", "w1"), ("p0.1.0.0", "w0")):
-            record.say("start", attempt=attempt, worker=worker)
+            record.log_event("start", attempt=attempt, worker=worker)
             printed(record, worker, attempt.encode() + b"\n")
-            record.say("end", attempt=attempt, worker=worker, outcome="committed", log=[0, 9])
+            record.log_event("end", attempt=attempt, worker=worker, outcome="committed", log=[0, 9])
         record.end("succeeded")
         assert shell.run("jobs", "logs", "last").out == b"p0.0.0.0\np0.1.0.0\n"
 
@@ -326,7 +326,7 @@ def test_closed_standard_output_is_an_error(shell, failed):
 
 def test_durations_are_printed_in_human_readable_form():
     said = {0: "0.0 s", 59.94: "59.9 s", 60: "1 min 00 s", 245: "4 min 05 s", 7380: "2 h 03 min"}
-    assert {seconds: clock(seconds) for seconds in said} == said
+    assert {seconds: format_elapsed(seconds) for seconds in said} == said
 
 
 def test_numeric_columns_are_right_aligned():

@@ -19,15 +19,15 @@ def state(tmp_path, monkeypatch):
 @pytest.fixture
 def record():
     record = JobRecord.begin({"verb": "run", "name": "job.py"})
-    record.say("worker", worker="w0", pid=11)
-    record.say("phase", name="map", step=0, stage=0, tasks=3)
+    record.log_event("worker", worker="w0", pid=11)
+    record.log_event("phase", name="map", step=0, stage=0, tasks=3)
     for task in range(3):
-        record.say("start", attempt=f"p0.0.{task}.0", worker=f"w{task % 2}", speculative=task == 2)
-    record.say("note", attempt="p0.0.1.0", kind="log", text="so \udcff far")
-    record.say("note", kind="log", text="of nobody")
-    record.say("end", attempt="p0.0.0.0", worker="w0", outcome="committed", bytes_in=7, records_out=1)
-    record.say("end", attempt="p0.0.1.0", worker="w1", outcome="failed", error="ValueError")
-    record.say("worker_ended", worker="w0", how="killed")
+        record.log_event("start", attempt=f"p0.0.{task}.0", worker=f"w{task % 2}", speculative=task == 2)
+    record.log_event("note", attempt="p0.0.1.0", kind="log", text="so \udcff far")
+    record.log_event("note", kind="log", text="of nobody")
+    record.log_event("end", attempt="p0.0.0.0", worker="w0", outcome="committed", bytes_in=7, records_out=1)
+    record.log_event("end", attempt="p0.0.1.0", worker="w1", outcome="failed", error="ValueError")
+    record.log_event("worker_ended", worker="w0", how="killed")
     yield record
     record.end("failed")
 
@@ -58,9 +58,9 @@ def test_trace_events_carry_their_log_timestamps(shell):
     """A record of version 1 has none, as that of the other tests."""
     record = JobRecord.begin({})
     stamp = 1_772_000_000_123 << 16
-    record.say("start", at=stamp, attempt="p0.0.0.0", worker="w0")
-    record.say("note", at=stamp + 1, attempt="p0.0.0.0", kind="log", text="so far")
-    record.say("note", at=1 << 90, attempt="p0.0.0.0", kind="log", text="forged")
+    record.log_event("start", at=stamp, attempt="p0.0.0.0", worker="w0")
+    record.log_event("note", at=stamp + 1, attempt="p0.0.0.0", kind="log", text="so far")
+    record.log_event("note", at=1 << 90, attempt="p0.0.0.0", kind="log", text="forged")
     record.end("failed")
     events = json.loads(shell.run("trace", "last").out)["traceEvents"]
     assert [event["args"].get("at") for event in events if event["ph"] in "Xi"] == [
@@ -111,9 +111,9 @@ def test_the_log_has_a_stamp_before_each_line(shell):
     stamp = 1_772_000_000_123 << 16
     with open(record.log_file("w0"), "wb") as log:
         log.write(b"before\nb\na \x1b\xff\n")
-    record.say("start", at=stamp, attempt="p0.0.0.0", worker="w0")
-    record.say("note", at=stamp + 1, attempt="p0.0.0.0", kind="log", text="two\nlines")
-    record.say("end", at=stamp + 2, attempt="p0.0.0.0", outcome="failed", error="no", log=[7, 14])
+    record.log_event("start", at=stamp, attempt="p0.0.0.0", worker="w0")
+    record.log_event("note", at=stamp + 1, attempt="p0.0.0.0", kind="log", text="two\nlines")
+    record.log_event("end", at=stamp + 2, attempt="p0.0.0.0", outcome="failed", error="no", log=[7, 14])
     record.end("failed")
     lines = shell.run("trace", "last", "--format", "log").out.decode().splitlines()
     said = [line.removeprefix("2026-02-25 06:13:20.1230000").replace(f"Z {record.id} p0.0.0.0", "") for line in lines]

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from mrcore.cli.jobs.jobs_list import Listed, _coloured
+from mrcore.cli.jobs.jobs_list import JobRow, _coloured
 from mrcore.cli.printing.colour import GREEN, RED, painted
 
 
@@ -32,7 +32,7 @@ def test_colour_on_a_terminal_follows_the_environment(monkeypatch, variables, is
         monkeypatch.setenv(name, value)
     assert painted("ok", GREEN) == ("\x1b[32mok\x1b[0m" if is_coloured else "ok")
     assert painted("ok", None) == "ok"
-    job = Listed(("20261201-120000-0123ab", "failed"), [], "")
+    job = JobRow(("20261201-120000-0123ab", "failed"), [], "")
     line = "20261201-120000-0123ab  failed     failed words  -"
     assert _coloured(line, job) == (line.replace("failed", painted("failed", RED), 1) if is_coloured else line)
 

@@ -12,7 +12,7 @@ from each import some
 
 import mrcore as mr
 from mrcore.cli.parsing import parse
-from mrcore.cli.stop_requests import Requests
+from mrcore.cli.stop_requests import StopRequests
 
 JOB = b"""
 import mrcore as mr
@@ -116,7 +116,7 @@ def test_the_terminal_status_line_shows_stream_progress(folder, monkeypatch, cap
     monkeypatch.setattr("sys.path", [*sys.path])
     monkeypatch.setattr("os.isatty", lambda fd: True)
     arguments = parse([*RUN, "--drain"])
-    arguments.requests = Requests()
+    arguments.requests = StopRequests()
     assert arguments.run(arguments, set()) == 0
     assert re.search(r"mrcore: epoch \d+, 4 rows", capfd.readouterr().err)
 

@@ -24,13 +24,13 @@ class PublishedNode(ChordNode):
     def _nobody(self):
         return Member(self.me.id, "", "")
 
-    def _hear_join(self, member, state):
+    def _on_join_reply(self, member, state):
         if state is None:
-            self._report(False)
+            self._report_membership(False)
         else:
             self._become_member(self._nobody, only_first(state.successors))
 
-    def _hear_successor(self, successor, state):
+    def _on_successor_reply(self, successor, state):
         if state is None:
             self.successors = drop_first(self.successors)
             return
@@ -52,15 +52,15 @@ class PublishedNode(ChordNode):
         if alive is None and predecessor == self.predecessor:
             self.predecessor = self._nobody
 
-    def _tell_state(self, message):
+    def _reply_with_state(self, message):
         self._answer(State, message, self.predecessor, self.successors)
 
 
 class NodeWithShortLists(ChordNode):
     """Drops a dead successor and puts nothing in its place."""
 
-    def _hear_successor(self, successor, state):
-        super()._hear_successor(successor, state)
+    def _on_successor_reply(self, successor, state):
+        super()._on_successor_reply(successor, state)
         if state is None:
             self.successors = tuple(entry for entry in self.successors if entry.name) or self.successors
 
@@ -68,8 +68,8 @@ class NodeWithShortLists(ChordNode):
 class NodeThatRepeatsTheLast(ChordNode):
     """Fills its list with a member that is in it already."""
 
-    def _hear_successor(self, successor, state):
-        super()._hear_successor(successor, state)
+    def _on_successor_reply(self, successor, state):
+        super()._on_successor_reply(successor, state)
         if state is None:
             self.successors = (*self.successors[:-1], self.successors[-2])
 
@@ -77,9 +77,9 @@ class NodeThatRepeatsTheLast(ChordNode):
 class NodeThatJoinsInTwoQuestions(ChordNode):
     """Asks the predecessor who its successor is, and that one for the list. Something else takes a second between."""
 
-    def _hear_join(self, member, state):
+    def _on_join_reply(self, member, state):
         if state is None or not between(member.id, self.me.id, state.successors[0].id):
-            self._report(False)
+            self._report_membership(False)
         else:
             nobody = Member(self.me.id, "nobody", "")
             self._questions.ask(Ping, nobody, lambda *_: self._ask_successor(member, state.successors[0]))
@@ -89,7 +89,7 @@ class NodeThatJoinsInTwoQuestions(ChordNode):
 
     def _hear_list(self, member, successor, state):
         if state is None:
-            self._report(False)
+            self._report_membership(False)
         else:
             self._become_member(member, (successor, *state.successors[:-1]))
 
@@ -97,29 +97,29 @@ class NodeThatJoinsInTwoQuestions(ChordNode):
 class NodeThatJoinsWithOneSuccessor(ChordNode):
     """Does not take the list of its predecessor, but fills up its own later."""
 
-    def _hear_join(self, member, state):
+    def _on_join_reply(self, member, state):
         if state is not None:
             state = State(state.sender, state.to, state.number, state.predecessor, only_first(state.successors))
-        super()._hear_join(member, state)
+        super()._on_join_reply(member, state)
 
 
 class NodeThatBelieves(ChordNode):
     """Takes the predecessor of its successor for its own successor, on the word of that one."""
 
-    def _hear_successor(self, successor, state):
+    def _on_successor_reply(self, successor, state):
         if state is not None and between(self.me.id, state.predecessor.id, successor.id):
             self.successors = (state.predecessor, successor, *state.successors)[: len(self.successors)]
             self._notify()
         else:
-            super()._hear_successor(successor, state)
+            super()._on_successor_reply(successor, state)
 
 
 class NodeThatForgetsItsPredecessor(PublishedNode):
     """Drops its predecessor from time to time, as if that kept it fresh."""
 
-    _hear_join = ChordNode._hear_join
-    _hear_successor = ChordNode._hear_successor
-    _tell_state = ChordNode._tell_state
+    _on_join_reply = ChordNode._on_join_reply
+    _on_successor_reply = ChordNode._on_successor_reply
+    _reply_with_state = ChordNode._reply_with_state
 
     def _stabilise(self):
         ChordNode._stabilise(self)
@@ -131,7 +131,7 @@ class NodeThatIsSilentWhileItWaits(ChordNode):
     """Answers nothing before it has its own answer, not even whether it is alive."""
 
     def handle_message(self, message):
-        if isinstance(message, AskState | Ping) and self._waits_for in self._questions:
+        if isinstance(message, AskState | Ping) and self._stabilise_request_id in self._questions:
             return []
         return super().handle_message(message)
 

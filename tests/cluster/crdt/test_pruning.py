@@ -94,7 +94,7 @@ def test_late_updates_of_a_pruned_node_are_refused_and_replicas_converge(kind):
 @pytest.mark.parametrize(
     "kind, file, old, new",
     [
-        ("or-set", "causal.py", "        if self._is_late(other):", "        if False:"),
+        ("or-set", "causal.py", "        if self._is_stale(other):", "        if False:"),
         ("mv-register", "contexts.py", " and replica.incarnation >= self.pruned_below:", ":"),
         ("g-counter", "g_counter.py", " and replica[0] >= below", ""),
     ],

@@ -12,7 +12,7 @@ import pytest
 from line_stream import LineStream
 
 from mrcore.connectors.files import known_files
-from mrcore.connectors.files.followed import Followed
+from mrcore.connectors.files.followed import FileFollower
 from mrcore.errors import InputError
 from mrcore.formats.discovery.inputs import find_inputs
 
@@ -44,10 +44,10 @@ def test_the_files_of_a_bounded_stream_are_those_of_a_batch_job_in_its_order(fol
     (folder / "link").symlink_to("z")
     (folder / "loop").symlink_to(".")
     paths = (str(folder / "a*"), str(folder), str(folder / "z"))
-    followed = Followed(paths, is_bounded=True)
-    assert [lineage.origin for lineage in followed.look(0)] == [found.path for found in find_inputs(paths)]
+    followed = FileFollower(paths, is_bounded=True)
+    assert [lineage.origin for lineage in followed.discover(0)] == [found.path for found in find_inputs(paths)]
     with pytest.raises(InputError, match="no such file"):
-        Followed((str(folder / "none"),), is_bounded=True).look(0)
+        FileFollower((str(folder / "none"),), is_bounded=True).discover(0)
 
 
 def test_a_file_is_read_once_it_is_closed_or_stops_changing(folder: Path) -> None:

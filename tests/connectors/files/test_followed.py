@@ -10,7 +10,7 @@ import pytest
 from line_stream import LineStream
 
 from mrcore.connectors.files import followed, known_files
-from mrcore.connectors.files.followed import Followed
+from mrcore.connectors.files.followed import FileFollower
 from mrcore.errors import CorruptionError, InputError, UsageError
 
 
@@ -112,7 +112,7 @@ def test_an_old_file_that_was_changed_meanwhile_is_in_doubt(
 
 
 def test_very_many_files_are_looked_at_less_often(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(followed, "FILES_FEW", 1)
+    monkeypatch.setattr(followed, "UNTHROTTLED_FILES_MAX", 1)
     monkeypatch.setattr(followed, "PAUSE_S", 10)
     (tmp_path / "a").touch()
     (tmp_path / "b").touch()
@@ -123,10 +123,10 @@ def test_very_many_files_are_looked_at_less_often(tmp_path: Path, monkeypatch: p
 
 
 def test_a_state_is_refused_that_is_damaged_or_of_other_paths() -> None:
-    state = Followed(("a", "b")).state()
+    state = FileFollower(("a", "b")).state()
     with pytest.raises(UsageError, match="other paths"):
-        Followed(("b", "a"), state=state)
+        FileFollower(("b", "a"), state=state)
     with pytest.raises(CorruptionError, match="damaged"):
-        Followed(("a", "b"), state=state[:-1])
+        FileFollower(("a", "b"), state=state[:-1])
     with pytest.raises(UsageError, match="'fail' or 'skip', not 'x'"):
-        Followed(("a",), on_gap="x")
+        FileFollower(("a",), on_gap="x")

@@ -11,7 +11,7 @@ from each import thinned
 from line_stream import LineStream
 
 from mrcore.connectors.files import identity, known_files, open_file, wake_up, writers
-from mrcore.connectors.files.writers import Writer, Writers
+from mrcore.connectors.files.writers import Writer, WriterDetector
 from mrcore.kernels.system.process import file_status
 
 FOLLOWED = ["app.log", "*.log", "."]
@@ -51,9 +51,9 @@ def test_the_kernel_reports_whether_a_file_has_writers(log, monkeypatch, has_lea
     if not has_leases:
         monkeypatch.setattr(writers, "try_lease", lambda fd: Writer.UNKNOWN)
     with writer_of(log) as writer, open(log) as reader:
-        assert Writers().of(reader.fileno(), 0) is Writer.OPEN
+        assert WriterDetector().of(reader.fileno(), 0) is Writer.OPEN
         writer.close()
-        assert Writers().of(reader.fileno(), 0) is (Writer.NONE if has_leases else Writer.UNKNOWN)
+        assert WriterDetector().of(reader.fileno(), 0) is (Writer.NONE if has_leases else Writer.UNKNOWN)
         os.close(os.open(log, os.O_WRONLY | os.O_NONBLOCK))  # which fails while there is a lease
 
 

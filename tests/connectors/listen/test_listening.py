@@ -115,7 +115,7 @@ def test_a_stream_that_is_killed_counts_what_was_sent_once(tmp_path, monkeypatch
 
 @pytest.mark.slow
 @pytest.mark.parametrize("where", ["before", "behind"])
-@pytest.mark.parametrize("step", ["_publish", "_continue", "release"])
+@pytest.mark.parametrize("step", ["_publish", "_open_for_append", "release"])
 def test_a_stream_recovers_from_a_crash_at_the_end_of_a_spool_part(tmp_path, monkeypatch, step, where):
     monkeypatch.setattr(spools, "PART_BYTES", 3000)
     sender = threading.Thread(target=send_once, args=(HERE, "a", objects(range(3000))))
@@ -136,7 +136,7 @@ def test_a_stream_recovers_from_a_crash_at_the_end_of_a_spool_part(tmp_path, mon
 
 
 def test_senders_wait_until_the_disk_has_room(tmp_path, small_disk, monkeypatch, capsys):
-    monkeypatch.setattr(server, "FULL_S", 0.01)
+    monkeypatch.setattr(server, "DISK_FULL_RETRY_S", 0.01)
     stream = start(mr.listen(HERE, spool=small_disk / "spool", schema=SCHEMA))
     connect(HERE).close()
     with (small_disk / "other").open("wb", buffering=0) as file, contextlib.suppress(OSError):
@@ -256,7 +256,7 @@ def test_an_address_or_a_spool_in_use_is_refused(tmp_path):
 
 
 def test_senders_wait_while_the_stream_is_behind_or_the_disk_is_full(tmp_path, monkeypatch, capsys):
-    monkeypatch.setattr(server, "FULL_S", 0.01)
+    monkeypatch.setattr(server, "DISK_FULL_RETRY_S", 0.01)
     spool = spools.Spool(bytes(tmp_path / "spool"), "jsonl")
     listener = Listener(HERE, b"spool", "jsonl", unread_bytes=10)
     listening = server.Server(listener, spool, is_durable=True)

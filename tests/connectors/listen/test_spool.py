@@ -32,8 +32,8 @@ def test_a_spool_recovers_from_a_torn_last_write(tmp_path: Path, written: int, l
     spool = open_spool(tmp_path)
     senders = Senders(spool)
     text = b"1,1\n2,2\n3,3\n"
-    senders.note("ann", 1, 0)  # a line that was refused
-    senders.note("ann", 3, len(text))
+    senders.log_append("ann", 1, 0)  # a line that was refused
+    senders.log_append("ann", 3, len(text))
     spool.append(memoryview(text[:written]))
     senders.close()
     leave(spool)
@@ -74,7 +74,7 @@ def test_the_page_on_spools_shows_what_is_written(tmp_path: Path) -> None:
     lines = re.findall(r'^sender   (\{"ts": 1.*\n)', page, re.MULTILINE)
     spool = Spool(bytes(tmp_path / "spool"), "jsonl")
     senders = Senders(spool)
-    senders.note("till-7", len(lines), len("".join(lines)))
+    senders.log_append("till-7", len(lines), len("".join(lines)))
     assert f"```\n{(tmp_path / 'spool/_work/senders').read_text()}```" in page
     senders.close()
     spool.close()

@@ -267,7 +267,7 @@ def test_records_whose_segments_cannot_be_joined_are_removed(monkeypatch):
         "short": ("missing_segment",),
         "huge": ("too_large", CONTENT_MAX),
     }
-    monkeypatch.setattr(segments, "_HELD_MAX", 2000)
+    monkeypatch.setattr(segments, "_BUFFERED_BYTES_MAX", 2000)
     old = segmented("old", [b"a", b"b"])
     new = segmented("new", [b"c", b"d"])
     given_up = dict.fromkeys(["old", "old 2"], ("missing_segment",))

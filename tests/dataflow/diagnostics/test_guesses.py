@@ -207,9 +207,9 @@ def test_a_stream_names_the_method_that_it_lacks(rows, step, tmp_path):
 
 def test_an_error_of_a_private_class_reaches_the_driver_as_its_public_one(rows):
     def fail(row):
-        from mrcore.kernels.base.memory import NoRoom
+        from mrcore.kernels.base.memory import BatchTooLargeError
 
-        raise NoRoom("too much text")
+        raise BatchTooLargeError("too much text")
 
     with pytest.raises(mr.BudgetError, match=r"^too much text"):
         rows.map(fail).collect(mr.Local(workers=1))

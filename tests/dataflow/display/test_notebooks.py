@@ -110,7 +110,7 @@ def test_the_jobs_of_a_cell_update_one_bar(monkeypatch, capsys):
     shell = Shell()
     monkeypatch.setitem(sys.modules, "IPython", types.SimpleNamespace(get_ipython=lambda: shell))
     monkeypatch.setitem(sys.modules, "ipykernel", types.SimpleNamespace())
-    monkeypatch.setattr(starting, "_watched_stream", lambda: sys.stderr)
+    monkeypatch.setattr(starting, "_interactive_stderr", lambda: sys.stderr)
     monkeypatch.setattr(starting, "PROGRESS_AFTER_S", 0)
     for request["msg_id"] in ("first", "first", "second"):
         mr.read_csv("x.csv").collect(mr.Inline())

@@ -9,9 +9,9 @@ import termios
 import pytest
 
 import mrcore as mr
-from mrcore.cli.jobs.jobs_list import Listed, print_jobs
+from mrcore.cli.jobs.jobs_list import JobRow, print_jobs
 from mrcore.dataflow.display.terminal_table import fit_table
-from mrcore.runtime.progress.status_line import cells_of
+from mrcore.runtime.progress.status_line import terminal_width_of
 
 
 @contextlib.contextmanager
@@ -39,7 +39,7 @@ def test_no_line_is_too_wide_or_has_a_control_code():
         width = chance.randint(1, 100)
         cells = [["".join(chance.choices(letters, k=chance.randint(0, 20))) for _ in range(columns)] for _ in range(3)]
         for line in fit_table(cells, width, whole=chance.sample(range(9), 2)):
-            assert cells_of(line) <= width and line.isprintable()
+            assert terminal_width_of(line) <= width and line.isprintable()
 
 
 def test_text_is_cut_before_columns_are_left_out():
@@ -73,5 +73,5 @@ def test_a_pipe_keeps_its_layout(tmp_path, capsys):
 
 def test_a_narrow_list_of_jobs_keeps_the_names_of_inputs():
     with terminal(48) as screen:
-        print_jobs(["ID", "STATE", "WHAT"], [Listed(("id", "running", "a." * 30), ["/long/" * 9 + "x.csv"], "")])
+        print_jobs(["ID", "STATE", "WHAT"], [JobRow(("id", "running", "a." * 30), ["/long/" * 9 + "x.csv"], "")])
     assert screen.getvalue().splitlines()[1] == "id  running  a.a.a.a.a…  .../x.csv"

@@ -38,7 +38,7 @@ class Wire:
         """Delivers some messages, or all, and those that follow."""
         while self.messages and count:
             sender, to, said = self.messages.pop(0)
-            self.copies[to].take(sender, said)
+            self.copies[to].handle_message(sender, said)
             count -= 1
 
 
@@ -55,27 +55,29 @@ def test_a_step_waits_until_a_quorum_has_its_blobs(wire, cut):
     wire.stores["1"].put(BLOB.name, DATA)
     wire.cut = {*cut}
     told = []
-    wire.copies["1"].spread("j-p0", [BLOB], lambda: told.append(sum(BLOB.name in one for one in wire.stores.values())))
+    wire.copies["1"].replicate_blobs(
+        "j-p0", [BLOB], lambda: told.append(sum(BLOB.name in one for one in wire.stores.values()))
+    )
     wire.deliver()
     assert [count >= 2 for count in told] == ([True] if cut != "23" else [])
     if cut == "23":
         wire.cut = {"2"}
-        wire.copies["1"].met("3")
+        wire.copies["1"].on_peer_connected("3")
         wire.deliver()
         assert told == [2]
 
 
 def test_a_peer_without_space_reports_it_and_is_retried(wire, monkeypatch):
-    monkeypatch.setattr(blob_copies, "AGAIN_S", 0.0)
+    monkeypatch.setattr(blob_copies, "OFFER_RETRY_S", 0.0)
     wire.stores["1"].put(BLOB.name, DATA)
     wire.cut = {"3"}
     told = []
     wire.stores["2"]._limit = 1000
-    wire.copies["1"].spread("j-p0", [BLOB], lambda: told.append(True))
+    wire.copies["1"].replicate_blobs("j-p0", [BLOB], lambda: told.append(True))
     wire.deliver()
     assert not told and "step j-p0" in wire.notes[0] and "no space" in wire.notes[0]
     wire.stores["2"]._limit = 1 << 30
-    wire.copies["1"].repeat()
+    wire.copies["1"].resend_offers()
     wire.deliver()
     assert told
 
@@ -89,7 +91,7 @@ def test_a_new_leader_fetches_a_blob_from_any_holder(wire, lost_after):
     wire.deliver(lost_after)
     if not told:
         wire.messages.clear()
-        wire.copies["3"].met("2")
+        wire.copies["3"].on_peer_connected("2")
         wire.deliver()
     assert told == [True] and wire.stores["3"].read(BLOB.name) == DATA
     wire.copies["3"].fetch([BLOB], lambda: told.append(True))

@@ -110,7 +110,7 @@ def test_requests_for_nonexistent_outputs_are_not_retained(tmp_path):
         driver.say(wire.OpenJob("j1", ""), *[wire.WantOutput(AttemptId("j1-p0", 0, task, 1)) for task in range(9999)])
         driver.say(wire.LeaveJob(wire.Keeping.WAITING))
         assert [type(driver.next()) for _ in range(2)] == [wire.JobOpened, wire.JobLeft]
-        assert not cluster.server.driver_session("j1")._wanted
+        assert not cluster.server.driver_session("j1")._requested_outputs
     finally:
         cluster.close()
 
@@ -123,7 +123,7 @@ def test_an_error_while_the_coordinator_looks_after_a_job_ends_that_job_alone(cl
     driver = Driver(cluster)
     driver_session = cluster.server.driver_session("j1")
     monkeypatch.setattr(cluster.server, "_next_tick", float("inf") if is_leaving else 0.0)
-    monkeypatch.setattr(driver_session, "look_for_news", fail)
+    monkeypatch.setattr(driver_session, "send_deferred_replies", fail)
     driver_session.is_leaving = is_leaving
     wait_for(lambda: "j1" not in cluster.server.driver_sessions)
     assert any("aborting job j1: PermissionError" in note for note in cluster.notes)
@@ -153,7 +153,9 @@ def test_a_replaced_driver_is_ignored(tmp_path):
 
 def test_a_failed_send_to_a_driver_closes_only_its_connection(cluster):
     driver = Driver(cluster)
-    cluster.server.loop.soon(lambda: cluster.server.driver_session("j1").say(wire.JobWaits("j1-p0", "x" * 9000)))
+    cluster.server.loop.soon(
+        lambda: cluster.server.driver_session("j1").queue_message(wire.JobWaits("j1-p0", "x" * 9000))
+    )
     assert isinstance(driver.next(), wire.JobOpened)  # on a new connection
     assert any("cannot send JobWaits" in note for note in cluster.notes)
     driver.close()

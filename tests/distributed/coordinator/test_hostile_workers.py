@@ -12,7 +12,7 @@ from mrcore.base.ids import AttemptId, FailureClass
 from mrcore.distributed.coordinator.input_questions import InputQuestions
 from mrcore.distributed.coordinator.server_ends import WAITING_BYTES, WorkerEnd
 from mrcore.errors import ProtocolError
-from mrcore.net.greeting import Known
+from mrcore.net.greeting import AuthenticatedConnection
 from mrcore.net.process_clock import ProcessClock
 from mrcore.scheduler.events import WorkerDrained
 from mrcore.storage.inputs.blobs import name_of_bytes
@@ -99,12 +99,12 @@ def test_a_worker_that_floods_during_its_port_check_is_checked_once_and_limited(
         coordinator=coordinator,
         ports=SimpleNamespace(check=lambda *what: checks.append(what)),
         note=notes.append,
-        ends={},
+        worker_connections={},
         clock=ProcessClock(),
         time=time,
         public_host="",
     )
-    end = WorkerEnd(server, Known(None, None, b""))
+    end = WorkerEnd(server, AuthenticatedConnection(None, None, b""))
     data = FRAMES.encode(wire.FROM_WORKER.encode(register("host:1"))) * 20_000
     while not closed:
         end.take(data)
@@ -143,7 +143,7 @@ def test_workers_that_are_gone_are_forgotten(cluster):
         worker = RawPeer(cluster, Role.WORKER, name)
         worker.say(msgspec.structs.replace(register(), worker=name))
         assert isinstance(worker.next(), wire.Registered)
-        assert list(cluster.server.ends) == [name]
+        assert list(cluster.server.worker_connections) == [name]
         worker.say(wire.Goodbye(0))
         assert worker.next() is None
 
@@ -155,16 +155,16 @@ def test_a_flooding_worker_does_not_starve_the_others():
     server = SimpleNamespace(
         coordinator=coordinator,
         ports=SimpleNamespace(check=lambda worker, addresses, then: then("")),
-        ends={},
+        worker_connections={},
         clock=ProcessClock(),
         time=time,
         public_host="",
         refusals={},
     )
     beat = FRAMES.encode(wire.FROM_WORKER.encode(wire.Heartbeat(1, 1, (), 0)))
-    end = WorkerEnd(server, Known(SimpleNamespace(receive=lambda size_max: beat), None, b""))
+    end = WorkerEnd(server, AuthenticatedConnection(SimpleNamespace(receive=lambda size_max: beat), None, b""))
     end.take(FRAMES.encode(wire.FROM_WORKER.encode(register())))
-    end.stir(select.POLLIN)  # it returns
+    end.handle_poll_events(select.POLLIN)  # it returns
     assert len(taken) > 1
 
 
@@ -179,7 +179,7 @@ def test_pieces_of_blobs_wait_until_the_worker_takes_them(cluster):
     patient.say(*[AskPiece(name, 0)] * 50)
     greedy.say(*[AskPiece(name, 0)] * 500)
     wait_for(lambda: any("refused v: the worker requests file chunks faster" in note for note in cluster.notes))
-    assert cluster.server.ends["w"]._connection.waiting < 2 * WAITING_BYTES
+    assert cluster.server.worker_connections["w"]._connection.waiting < 2 * WAITING_BYTES
     assert all(patient.next() == BlobPiece(name, 0, data) for _ in range(50))
     while greedy.next() is not None:  # what was sent before still comes
         pass
@@ -195,10 +195,10 @@ def test_only_the_worker_that_was_asked_for_input_files_can_answer():
     )
     questions.ask(FindInputs(7, "host", b"/a", is_raw=False), heard.append)
     answer = InputsFound(asked[0].number, b"files")
-    questions.hear("another", answer)
+    questions.forward_reply("another", answer)
     assert heard == []
-    questions.hear("w", answer)
-    questions.hear("w", answer)
+    questions.forward_reply("w", answer)
+    questions.forward_reply("w", answer)
     assert heard == [InputsFound(7, b"files")]
 
 
@@ -207,7 +207,7 @@ def test_an_unexpected_error_closes_only_one_connection(cluster, monkeypatch, er
     def fail(*_):
         raise error
 
-    monkeypatch.setattr(cluster.server.questions, "hear", fail)
+    monkeypatch.setattr(cluster.server.questions, "forward_reply", fail)
     worker = RawPeer(cluster, Role.WORKER)
     worker.say(register())
     assert isinstance(worker.next(), wire.Registered)
@@ -228,4 +228,4 @@ def test_a_scheduler_error_stops_the_coordinator(cluster, monkeypatch):
     worker.say(wire.Drain(1, 1))
     wait_for(lambda: not cluster.server.is_alive)
     assert any("the coordinator is stopping: RuntimeError: a defect" in note for note in cluster.notes)
-    cluster.server.ends["w"]._connection.abort()  # as the end of its process would
+    cluster.server.worker_connections["w"]._connection.abort()  # as the end of its process would

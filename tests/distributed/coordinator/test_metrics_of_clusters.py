@@ -18,7 +18,7 @@ from mrcore.cli.main import main
 from mrcore.distributed.coordinator.cluster_metrics import ClusterMetrics
 from mrcore.distributed.coordinator.metrics_port import MetricsPort
 from mrcore.distributed.driver import question
-from mrcore.distributed.worker.told_counts import ToldCounts
+from mrcore.distributed.worker.told_counts import HeartbeatCounts
 from mrcore.errors import UserCodeError
 from mrcore.net.addresses import Address
 from mrcore.net.certificates import own_certificate
@@ -54,7 +54,7 @@ def series_in(text):
 def series_of(seat):
     texts = queue.SimpleQueue()
     while True:  # a leader that steps down just now never answers
-        seat.tell_metrics(texts.put)
+        seat.request_metrics(texts.put)
         with contextlib.suppress(queue.Empty):
             return series_in(texts.get(timeout=5))
 
@@ -120,7 +120,9 @@ def test_coordinators_that_check_each_other_agree_and_each_adds_its_own_times(tm
         for seat in group.seats.values():
             wait_for(lambda seat=seat: series_of(seat)[name] >= 3)
             assert series_of(seat)["mrcore_loop_seconds_count"] and series_of(seat)["mrcore_journal_sync_seconds_sum"]
-        wait_for(lambda: len({(len(seat.machine._steps), seat.machine.said) for seat in group.seats.values()}) == 1)
+        wait_for(
+            lambda: len({(len(seat.machine._steps), seat.machine.output_hash) for seat in group.seats.values()}) == 1
+        )
 
 
 class Bare:
@@ -190,11 +192,11 @@ def test_the_page_lists_all_metrics():
 def test_each_hedge_counts_once_whatever_becomes_of_heartbeats(tmp_path):
     counts = TransferCounts()
     bare = Bare()
-    told = ToldCounts(counts, SimpleNamespace(held=5, limit=7, path=tmp_path))
+    told = HeartbeatCounts(counts, SimpleNamespace(held=5, limit=7, path=tmp_path))
     beats = []
     for generation, sequence in [(1, 1), (1, 2), (1, 3), (2, 1), (2, 2)]:
         assert Hedges(counts=counts).take()
-        beats.append(Heartbeat(generation, sequence, (), 0, (), (), *told.tell(anew=sequence == 1)))
+        beats.append(Heartbeat(generation, sequence, (), 0, (), (), *told.for_heartbeat(anew=sequence == 1)))
     for number in (0, 2, 2, 1, 3, 2, 4):
         bare.metrics.on_heartbeat("w", beats[number])
     assert (series_in(bare.metrics.text())["mrcore_fetch_hedged_total"], beats[0].disk) == (5, (5, 2))
@@ -215,7 +217,7 @@ class TestPort:
 
     @pytest.fixture
     def port(self, tokens):
-        seat = SimpleNamespace(is_alive=True, tell_metrics=lambda told: told("mrcore_some 1\n"), close=lambda: None)
+        seat = SimpleNamespace(is_alive=True, request_metrics=lambda told: told("mrcore_some 1\n"), close=lambda: None)
         with contextlib.closing(MetricsPort(seat, HERE, None, tokens, lambda text: None)) as port:
             yield port
 

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 from mrcore.distributed.coordinator.server_ends import WorkerEnd
 from mrcore.errors import MrcoreError
-from mrcore.net.greeting import Known
+from mrcore.net.greeting import AuthenticatedConnection
 from mrcore.net.process_clock import ProcessClock
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.stamped_frames import StampedFrames
@@ -27,15 +27,17 @@ def test_a_worker_that_disconnects_before_its_refusal_is_harmless():
     server = SimpleNamespace(
         coordinator=SimpleNamespace(admit=lambda *_: session, close=lambda one, now_ns: closed.append(one)),
         ports=SimpleNamespace(check=lambda worker, addresses, then: then("no answer")),
-        ends={},
+        worker_connections={},
         note_refusal=lambda *refusal: notes.append(refusal),
         clock=clock,
         time=time,
         public_host="",
     )
     register = wire.Register("w", 0, 1, 1 << 20, "host", ("host:1",))
-    WorkerEnd(server, Known(Reset(), None, b"")).take(StampedFrames(clock).encode(wire.FROM_WORKER.encode(register)))
-    assert closed == [session] and notes == [("w", "no answer")] and not server.ends
+    WorkerEnd(server, AuthenticatedConnection(Reset(), None, b"")).take(
+        StampedFrames(clock).encode(wire.FROM_WORKER.encode(register))
+    )
+    assert closed == [session] and notes == [("w", "no answer")] and not server.worker_connections
 
 
 def test_a_worker_says_once_why_it_cannot_connect_and_again_after_a_connection(cluster):

@@ -11,15 +11,15 @@ def test_a_snapshot_has_the_durable_state_even_while_records_keep_arriving():
     ledger = Ledger()
     snapshots = StepSnapshots(lambda step, message: said.append((step, message)))
     ledger.apply(JobAdmitted("j-p0", (StageSpec(3),), JobOptions(), b""))
-    snapshots.want("j-p0")
-    assert snapshots.have("j-p0") and snapshots.are_wanted
-    snapshots.take(ledger)  # records are being written, and the next ones come already
+    snapshots.request_snapshot("j-p0")
+    assert snapshots.is_snapshot_pending("j-p0") and snapshots.are_wanted
+    snapshots.capture(ledger)  # records are being written, and the next ones come already
     ledger.apply(JobAdmitted("j-p1", (StageSpec(3),), JobOptions(), b""))
-    snapshots.want("j-p1")
-    assert snapshots.have("j-p0") and not said
-    snapshots.show()
-    assert not snapshots.have("j-p0") and snapshots.have("j-p1")
+    snapshots.request_snapshot("j-p1")
+    assert snapshots.is_snapshot_pending("j-p0") and not said
+    snapshots.send_captured()
+    assert not snapshots.is_snapshot_pending("j-p0") and snapshots.is_snapshot_pending("j-p1")
     ((step, message),) = said
     assert step == message.step == "j-p0" and list(decode_ledger(message.image).jobs) == ["j-p0"]
-    snapshots.show()
+    snapshots.send_captured()
     assert len(said) == 1

@@ -1,6 +1,6 @@
 """When drivers hear why their steps wait."""
 
-from mrcore.distributed.coordinator.step_waits import PATIENCE_S, StepWaits
+from mrcore.distributed.coordinator.step_waits import STALL_REPORT_DELAY_S, StepWaits
 
 
 class Story:
@@ -16,23 +16,23 @@ class Story:
         """What is told in the next seconds."""
         self.told.clear()
         for _ in range(int(seconds) + 1):
-            self.waits.look(self.reasons, self.now)
+            self.waits.check_steps(self.reasons, self.now)
             self.now += 1
         return self.told
 
 
 def test_a_driver_is_notified_of_a_long_wait_and_of_a_changed_reason():
     story = Story()
-    assert story.after(PATIENCE_S - 1) == []
-    assert story.after(PATIENCE_S) == [("a", "there is no worker")]
+    assert story.after(STALL_REPORT_DELAY_S - 1) == []
+    assert story.after(STALL_REPORT_DELAY_S) == [("a", "there is no worker")]
     story.reasons["a"] = "no worker has its build"
-    assert story.after(PATIENCE_S) == [("a", "no worker has its build")]
+    assert story.after(STALL_REPORT_DELAY_S) == [("a", "no worker has its build")]
     story.reasons["a"] = ""
-    assert story.after(PATIENCE_S) == [("a", "")]
+    assert story.after(STALL_REPORT_DELAY_S) == [("a", "")]
 
 
 def test_the_wait_of_a_resubmitted_step_is_reported_again():
     story = Story()
-    assert len(story.after(PATIENCE_S + 1)) == 1
+    assert len(story.after(STALL_REPORT_DELAY_S + 1)) == 1
     story.waits.forget("a")
-    assert len(story.after(PATIENCE_S + 1)) == 1
+    assert len(story.after(STALL_REPORT_DELAY_S + 1)) == 1

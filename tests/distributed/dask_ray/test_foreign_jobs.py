@@ -22,7 +22,7 @@ from mrcore.executors.job_events import AttemptBegan, AttemptEnded, Noted
 from mrcore.executors.local.executor import JobFiles
 from mrcore.plan.options import RetryPolicy, TaskResources
 from mrcore.testing.executor_contract import ExecutorContract
-from mrcore.testing.executor_work import Notes, Work, lines_of
+from mrcore.testing.executor_work import EventRecorder, Work, lines_of
 
 
 class ThreadPools:
@@ -70,7 +70,7 @@ class ThreadPools:
             raise ConnectionError("somebody has cancelled it")
         await asyncio.wrap_future(self.threads[node].submit(hold_slot, folder))
 
-    async def want(self, tasks):
+    async def set_demand(self, tasks):
         self.wanted.append(tasks)
 
     async def close(self):
@@ -106,7 +106,9 @@ def count_words(pool, tmp_path, notes=None):
     """Runs a word count on an engine of its own, and returns whether the answer is right."""
     work = Work(tmp_path / "job")
     with ForeignCluster(pool, os.fsencode(tmp_path)) as engine, executor_on(engine, work.folder) as running:
-        parts = [result.output for half, result in running.run(work.count_step(6), notes or Notes()) if half == 1]
+        parts = [
+            result.output for half, result in running.run(work.count_step(6), notes or EventRecorder()) if half == 1
+        ]
         return lines_of(parts) == work.answer()
 
 
@@ -116,7 +118,7 @@ class TestForeignExecutor(ExecutorContract):
         return lambda folder: executor_on(engine, folder)
 
 
-class OnBegin(Notes):
+class OnBegin(EventRecorder):
     """Calls something as soon as some attempts have begun."""
 
     def __init__(self, count, call):
@@ -162,7 +164,7 @@ def test_attempts_that_wait_for_a_slot_can_be_stopped(pool, tmp_path, monkeypatc
     monkeypatch.setattr(executor, "LEAVE_S", 1e6)
     others_are_done = threading.Event()
     work = Work(tmp_path / "job")
-    notes = Notes()
+    notes = EventRecorder()
     for threads in pool.threads.values():
         threads.submit(others_are_done.wait)
 
@@ -187,7 +189,7 @@ def test_a_task_that_the_engine_has_lost_is_submitted_again(pool, tmp_path):
 @pytest.mark.slow
 def test_a_driver_that_cannot_reach_the_nodes_goes_through_the_engine(pool, tmp_path, monkeypatch):
     monkeypatch.setattr(relay, "REACH_S", 0)
-    notes = Notes()
+    notes = EventRecorder()
     assert count_words(pool, tmp_path, notes)
     assert "take" in pool.called
     assert len(notes.of(Noted)) == 1

@@ -11,7 +11,7 @@ import pytest
 
 from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
 from mrcore.distributed.datasets import part_upkeep
-from mrcore.distributed.driver.input_finder import look_where_told
+from mrcore.distributed.driver.input_finder import use_default_cluster_inputs
 from mrcore.executors.local.pool import worker_pool
 from mrcore.net.addresses import parse_addresses
 from mrcore.storage.inputs import remote_files
@@ -60,7 +60,7 @@ def cluster(tmp_path, monkeypatch):
     monkeypatch.setenv("MRCORE_TOKEN_FILE", str(tmp_path / "token"))
     cluster.await_workers()
     monkeypatch.setattr(remote_files, "_finders", [])
-    look_where_told()
+    use_default_cluster_inputs()
     yield cluster
     cluster.close()
 

@@ -41,7 +41,7 @@ def test_a_worker_restores_the_checksums_and_key_of_its_only_copy(put, cluster, 
 
 
 def test_a_single_copy_with_a_flipped_bit_stays(put, cluster, say, tmp_path, monkeypatch):
-    monkeypatch.setattr("mrcore.transfer.part_reader.PATIENCE_S", 0.0)
+    monkeypatch.setattr("mrcore.transfer.part_reader.RETRY_TIMEOUT_S", 0.0)
     (path,) = put(1)
     flip(path, 1_000_000)
     assert say("get", "logs", tmp_path / "back")[0] == 3
@@ -53,7 +53,7 @@ def test_a_single_copy_with_a_flipped_bit_stays(put, cluster, say, tmp_path, mon
 
 
 def test_a_single_copy_that_cannot_be_opened_for_a_while_stays(put, say, tmp_path, monkeypatch):
-    monkeypatch.setattr("mrcore.transfer.part_reader.PATIENCE_S", 0.0)
+    monkeypatch.setattr("mrcore.transfer.part_reader.RETRY_TIMEOUT_S", 0.0)
     (path,) = put(1)
     path.rename(tmp_path / "away")
     assert say("get", "logs", tmp_path / "back")[0] == 3
@@ -64,11 +64,11 @@ def test_a_single_copy_that_cannot_be_opened_for_a_while_stays(put, say, tmp_pat
 
 def test_the_key_of_a_dataset_that_is_written_gives_no_worker_a_part(put, cluster, tmp_path, monkeypatch):
     """Each reader has it, and each of several coordinators. Tasks would read what is on their own disk."""
-    monkeypatch.setattr(part_sender, "PATIENCE_S", 0.0)
+    monkeypatch.setattr(part_sender, "UPLOAD_RETRY_S", 0.0)
     (path,) = put(1)
     dataset = path.parent.name
     wait_for(lambda: not any(worker._parts._port._open for worker in cluster.workers))
-    for name, end in list(cluster.server.ends.items()):
+    for name, end in list(cluster.server.worker_connections.items()):
         holder = Holder(name, name, end.addresses)
         key = cluster.server.datasets._key(dataset)
         with pytest.raises(MrcoreError, match="cannot send"):
@@ -78,7 +78,7 @@ def test_the_key_of_a_dataset_that_is_written_gives_no_worker_a_part(put, cluste
 
 @pytest.mark.slow
 def test_a_reader_gets_an_error_if_no_copy_is_intact(put, cluster, say, tmp_path, monkeypatch):
-    monkeypatch.setattr(dataset_finder, "PATIENCE_S", 0.0)
+    monkeypatch.setattr(dataset_finder, "MISSING_PARTS_WAIT_S", 0.0)
     (path,) = put(1)
     number = int(path.parts[-4].removeprefix("machine-"))
     cluster.stop_worker(number)

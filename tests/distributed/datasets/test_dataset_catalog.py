@@ -36,10 +36,10 @@ class CatalogHarness:
     def start(self, secret=b"secret"):
         """Starts the coordinator, perhaps again."""
         self.catalog = DatasetCatalog(self.coordinator, self.ends, secret, self.notes.append)
-        self.catalog.look()
+        self.catalog.run_maintenance()
 
     def hold(self, worker, *parts, is_first=False):
-        self.catalog.hear(worker, wire.PartsHeld(is_first, parts))
+        self.catalog.handle_worker_report(worker, wire.PartsHeld(is_first, parts))
 
     def ask(self, question):
         """Returns the answers, to which more may come later."""
@@ -51,7 +51,7 @@ class CatalogHarness:
         """Has the journal take all records."""
         for record in self.records:
             self.ledger.apply(record)
-            self.catalog.durable(record)
+            self.catalog.on_record_durable(record)
         self.records.clear()
 
     def orders(self, kind):
@@ -111,7 +111,7 @@ def test_parts_of_another_cluster_stay_and_the_log_says_so(harness, monkeypatch)
     monkeypatch.setattr(orphans, "ORPHAN_S", 0.0)
     harness.start(b"another secret")
     harness.hold("a", held())
-    harness.catalog.look()
+    harness.catalog.run_maintenance()
     assert harness.orders(wire.DropParts) == []
     assert "another cluster" in harness.notes[0] and "--state" in harness.notes[0]
 
@@ -119,7 +119,7 @@ def test_parts_of_another_cluster_stay_and_the_log_says_so(harness, monkeypatch)
 def test_unknown_parts_are_removed_and_logged(harness, monkeypatch):
     monkeypatch.setattr(orphans, "ORPHAN_S", 0.0)
     harness.hold("a", held())
-    harness.catalog.look()
+    harness.catalog.run_maintenance()
     assert harness.orders(wire.DropParts) == [("a", ())]
     assert harness.notes == [f"removing parts of a deleted or unfinished dataset from a: {ID}"]
 
@@ -138,7 +138,7 @@ def test_the_last_copy_stays_although_it_is_damaged(harness, monkeypatch):
     harness.ask(commit())
     harness.write()
     harness.hold("a", held(is_damaged=True))
-    harness.catalog.look()
+    harness.catalog.run_maintenance()
     assert harness.orders(wire.DropParts) == []
     assert harness.notes == ["dataset logs: the copy of part 0 on a is damaged"]
     assert harness.ask(wire.ListDatasets())[0].datasets[0].least == 0

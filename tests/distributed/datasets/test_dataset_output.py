@@ -30,13 +30,13 @@ def words(tmp_path):
 def uploads(monkeypatch):
     """The names of datasets to which a driver sends a part."""
     found = []
-    take = part_port.PartPort._take
+    take = part_port.PartPort._store_piece
 
     def _take(port, dataset, piece):
         found.append(dataset)
         return take(port, dataset, piece)
 
-    monkeypatch.setattr(part_port.PartPort, "_take", _take)
+    monkeypatch.setattr(part_port.PartPort, "_store_piece", _take)
     return found
 
 

@@ -17,7 +17,7 @@ from mrcore.storage.inputs.remote_files import RemoteFile, find_remote
 from mrcore.storage.intermediate.budget import DiskBudget
 from mrcore.transfer import part_reader
 from mrcore.transfer.part_reader import PartReader
-from mrcore.transfer.remote_reader import CUT, DataConnection
+from mrcore.transfer.remote_reader import CONNECTION_ERRORS, DataConnection
 from mrcore.transfer.segment_server import SegmentServer
 from mrcore.wire.dataset_messages import CopyPart, Holder, PartGone, list_name
 from mrcore.wire.fetch_messages import Kind
@@ -60,7 +60,7 @@ class Machine:
     def parts(self):
         """Returns what the coordinator hears of the parts that are here."""
         found = []
-        self.store.tell(found.extend)
+        self.store.with_all_parts(found.extend)
         return found
 
     @property
@@ -70,8 +70,8 @@ class Machine:
 
 @pytest.fixture
 def machines(tmp_path, monkeypatch):
-    monkeypatch.setattr(part_sender, "PATIENCE_S", 0.0)
-    monkeypatch.setattr(part_reader, "PATIENCE_S", 0.0)
+    monkeypatch.setattr(part_sender, "UPLOAD_RETRY_S", 0.0)
+    monkeypatch.setattr(part_reader, "RETRY_TIMEOUT_S", 0.0)
     found = [Machine(tmp_path, "small", 2 << 20), Machine(tmp_path, "large")]
     yield found
     for machine in found:
@@ -122,9 +122,9 @@ def test_a_task_reads_the_copy_on_its_own_disk_as_long_as_it_is_sound(machines, 
         send_part([machine.holder], ID, KEY, 0, bytes(tmp_path / "file"))
     agent = PartAgent(bytes(tmp_path / "agent"), (own.address,), own.server, own.disk, lambda news: None, print)
     there = reader([other, own], len(data)).file
-    assert agent.nearer(there.reference()) == there.reference()  # it has none yet
+    assert agent.prefer_local_replica(there.reference()) == there.reference()  # it has none yet
     agent._store = own.store
-    file = find_remote(agent.nearer(there.reference()))
+    file = find_remote(agent.prefer_local_replica(there.reference()))
     assert file.addresses == (own.address, other.address)
     for machine in machines:
         machine.server.forget(LIST)
@@ -147,14 +147,14 @@ def test_pieces_that_do_not_follow_each_other_are_refused(machines, connect):
     line.give(0, "mine", 0, b"abc")
     assert line.answer().kind is Kind.STORED
     line.give(0, "mine", 5, b"def")
-    with pytest.raises(CUT):
+    with pytest.raises(CONNECTION_ERRORS):
         line.answer()
     line = connect(small)
     line.give(0, "other", 0, b"abc")
     line.give(0, "other", 3, b"", bytes(8))
     assert [line.answer().kind for _ in range(2)] == [Kind.STORED, Kind.DAMAGED]
     line.give(1 << 16, "mine", 0, b"abc")  # no dataset has so many parts
-    with pytest.raises(CUT):
+    with pytest.raises(CONNECTION_ERRORS):
         line.answer()
     assert small.disk.held == 0 and not small.parts()
 
@@ -164,9 +164,9 @@ def test_an_abandoned_upload_is_removed(machines, connect):
     line = connect(small)
     line.give(0, "mine", 0, b"abc")
     assert line.answer().kind is Kind.STORED
-    small.port.rest()
+    small.port.discard_idle_uploads()
     assert len(os.listdir(small.folder / "datasets" / ID)) == 2
-    small.port.rest(0.0)
+    small.port.discard_idle_uploads(0.0)
     assert os.listdir(small.folder / "datasets") == []
 
 
@@ -175,7 +175,7 @@ def test_outputs_of_jobs_take_no_parts(machines, connect, tmp_path):
     small.server.serve("job", KEY, bytes(tmp_path))
     line = connect(small, "job")
     line.give(0, "mine", 0, b"abc")
-    with pytest.raises(CUT):
+    with pytest.raises(CONNECTION_ERRORS):
         line.answer()
     assert not small.parts()
 
@@ -214,7 +214,7 @@ def test_many_small_parts_go_over_one_connection(machines, tmp_path, monkeypatch
 
 
 def test_a_part_that_fails_after_a_long_time_is_sent_again(machines, tmp_path, monkeypatch):
-    monkeypatch.setattr(part_sender, "PATIENCE_S", 5.0)
+    monkeypatch.setattr(part_sender, "UPLOAD_RETRY_S", 5.0)
     calls = []
     clock = [0.0]
 
@@ -235,13 +235,13 @@ def test_an_unrepairable_copy_is_kept_and_reported_to_the_coordinator(machines, 
     said = []
     (tmp_path / "file").write_bytes(b"a part")
     sent = send_part([own.holder], ID, KEY, 0, bytes(tmp_path / "file"))
-    own.store.doubt(ID, 0, InputError("it cannot be read"))
+    own.store.mark_corrupt(ID, 0, InputError("it cannot be read"))
     agent = PartAgent(bytes(tmp_path / "agent"), (own.address,), own.server, own.disk, said.append, print)
     agent._store = own.store
     with open(own.store.path(ID, 0), "r+b") as damaged:
         damaged.write(b"x")
     own.told.clear()
-    agent.take(CopyPart(ID, KEY, 0, sent.size, sent.check, ()))
+    agent.handle_order(CopyPart(ID, KEY, 0, sent.size, sent.check, ()))
     wait_for(lambda: own.told)
     agent.close()
     assert [type(one) for one in said] == [PartGone] and own.told[0].is_damaged
@@ -254,7 +254,7 @@ def test_a_worker_that_is_stopped_does_not_wait_for_a_copy_that_comes_slowly(mac
     endless = types.SimpleNamespace(read=lambda piece, at: reads.append(at) or 1, close=lambda: None)
     monkeypatch.setattr(part_agent, "PartReader", lambda file, path: endless)
     agent = PartAgent(bytes(tmp_path / "agent"), (own.address,), own.server, own.disk, said.append, print)
-    agent.take(CopyPart(ID, KEY, 0, 1 << 40, bytes(8), (own.address,)))
+    agent.handle_order(CopyPart(ID, KEY, 0, 1 << 40, bytes(8), (own.address,)))
     wait_for(lambda: reads)
     agent.close()
     assert [one.reason for one in said] == ["the worker was stopped"]
@@ -268,7 +268,7 @@ def test_an_upload_cannot_replace_a_part_with_other_bytes(machines, tmp_path, is
     send_part([own.holder], ID, KEY, 0, bytes(tmp_path / "file"))
     send_part([own.holder], ID, KEY, 0, bytes(tmp_path / "file"))  # as after an answer that was lost
     if is_damaged:
-        own.store.doubt(ID, 0, InputError("it cannot be read"))
+        own.store.mark_corrupt(ID, 0, InputError("it cannot be read"))
     (tmp_path / "file").write_bytes(b"forged")
     with pytest.raises(MrcoreError, match="cannot send"):
         send_part([own.holder], ID, KEY, 0, bytes(tmp_path / "file"))

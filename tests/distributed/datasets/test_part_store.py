@@ -49,7 +49,7 @@ class StoreHarness:
 
     def parts(self):
         found = []
-        self.store.tell(found.extend)
+        self.store.with_all_parts(found.extend)
         return found
 
     def flip(self, name):
@@ -72,7 +72,7 @@ def test_a_part_whose_checksums_are_lost_gets_new_ones_when_its_own_is_known(har
     harness.start()
     (part,) = harness.parts()
     assert part.is_damaged and "corrupt" in harness.notes[0] and harness.disk.held == len(DATA)
-    assert harness.store.mend(facts())
+    assert harness.store.repair_in_place(facts())
     assert not harness.told[-1].is_damaged
     with_sums = harness.store.open(ID, 0)
     assert with_sums.count(0, 0, len(DATA)) == DATA.count(0)
@@ -81,11 +81,13 @@ def test_a_part_whose_checksums_are_lost_gets_new_ones_when_its_own_is_known(har
 
 def test_a_part_with_a_flipped_bit_cannot_be_mended_alone_and_stays(harness):
     harness.flip("0")
-    assert harness.store.mend(facts())  # nobody knows yet
-    harness.store.doubt(ID, 0, DiskFullError("a block fails"))
-    assert not harness.store.mend(facts()) and harness.store.has(ID, 0) and harness.gone == []
+    assert harness.store.repair_in_place(facts())  # nobody knows yet
+    harness.store.mark_corrupt(ID, 0, DiskFullError("a block fails"))
+    assert not harness.store.repair_in_place(facts()) and harness.store.has(ID, 0) and harness.gone == []
     harness.put()  # a copy of somebody else
-    assert harness.store.mend(facts()) and not harness.parts()[0].is_damaged and harness.disk.held == len(DATA)
+    assert (
+        harness.store.repair_in_place(facts()) and not harness.parts()[0].is_damaged and harness.disk.held == len(DATA)
+    )
 
 
 def test_parts_without_a_key_stay_until_it_is_sent_again(harness):
@@ -140,6 +142,6 @@ def test_a_part_added_during_a_listing_is_reported_after_it(harness):
         threads.append(adding)
 
     threads = []
-    harness.store.tell(take)
+    harness.store.with_all_parts(take)
     threads[0].join()
     assert [one == "all" for one in harness.told] == [False, True, False]

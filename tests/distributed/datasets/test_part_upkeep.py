@@ -2,7 +2,7 @@
 
 import pytest
 
-from mrcore.distributed.datasets.part_upkeep import AWAY_S, MEND_S, REFUSED_S, PartUpkeep, Wanted
+from mrcore.distributed.datasets.part_upkeep import AWAY_S, REPAIR_RETRY_S, REFUSED_S, PartUpkeep, ReplicationTarget
 from mrcore.wire.dataset_messages import CopyPart, DropParts, HeldPart, Holder, PartFacts
 
 ID = "0a" * 16
@@ -16,13 +16,15 @@ class Story:
         self.said = []
         self.now = 1000.0
         self.upkeep = PartUpkeep(lambda worker, order: self.said.append((worker, order)), 0.0)
-        self.wanted = Wanted(ID, bytes(32), replicas, [PartFacts(f"p{number}", 5, CHECK) for number in range(parts)])
+        self.wanted = ReplicationTarget(
+            ID, bytes(32), replicas, [PartFacts(f"p{number}", 5, CHECK) for number in range(parts)]
+        )
         self.meet(hosts)
 
     def meet(self, workers, seconds=0.0):
         """The workers are called like their hosts, with digits behind."""
         self.now += seconds
-        self.upkeep.meet({one: Holder(one, one[0], (f"{one}:1",)) for one in workers}, self.now)
+        self.upkeep.update_workers({one: Holder(one, one[0], (f"{one}:1",)) for one in workers}, self.now)
 
     def hold(self, worker, part=0, *, is_damaged=False):
         self.upkeep.add(worker, HeldPart(ID, part, 5, CHECK, is_damaged))
@@ -31,8 +33,8 @@ class Story:
         """Returns how many parts lack copies."""
         self.now += seconds
         self.said.clear()
-        self.wanted.stir_all()
-        self.upkeep.look_after(self.wanted, self.now, is_written=is_written)
+        self.wanted.mark_all_due()
+        self.upkeep.reconcile(self.wanted, self.now, is_written=is_written)
         return len(self.wanted.due)
 
 
@@ -151,7 +153,7 @@ def test_an_unrepairable_copy_is_rechecked_periodically():
         orders += story.said
         story.hold("a", is_damaged=True)
     assert [worker for worker, _ in orders] == ["a"]
-    story.meet("ab", MEND_S)
+    story.meet("ab", REPAIR_RETRY_S)
     story.look()
     assert [worker for worker, _ in story.said] == ["a"]
 

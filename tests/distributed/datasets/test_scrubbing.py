@@ -20,7 +20,7 @@ DAMAGES = {
 @pytest.fixture
 def often(monkeypatch):
     monkeypatch.setattr(part_scrubber, "INTERVAL_S_MAX", 0.2)
-    monkeypatch.setattr(part_agent, "REST_S", 0.1)
+    monkeypatch.setattr(part_agent, "HOUSEKEEPING_INTERVAL_S", 0.1)
 
 
 def intact_replicas(cluster):

@@ -13,5 +13,7 @@ def test_an_output_counts_as_arrived_after_the_executor_renamed_it(tmp_path):
     arriving = ArrivingOutputs(os.fsencode(tmp_path), None, SimpleNamespace(arrived=arrived.append), None, sync=False)
     arriving._fetchers[output.job] = SimpleNamespace(forget=lambda fetched: None)
     (tmp_path / output.task_name).write_bytes(b"taken by the other thread")
-    arriving._hear(SimpleNamespace(input=SimpleNamespace(name=str(output)), path=os.fsencode(tmp_path / str(output))))
+    arriving._handle_fetch_event(
+        SimpleNamespace(input=SimpleNamespace(name=str(output)), path=os.fsencode(tmp_path / str(output)))
+    )
     assert arrived == [output]

@@ -8,14 +8,14 @@ import pytest
 from compared_jobs import JOBS, digests, write_jobs
 
 from mrcore.distributed.driver import opening
-from mrcore.distributed.driver.checked_jobs import CHECKED_BYTES, check_targets, told_cost
+from mrcore.distributed.driver.checked_jobs import CHECKED_BYTES, check_targets, describe_verification_cost
 from mrcore.distributed.worker.worker import Worker
 from mrcore.engine.spec import PartWrite
 from mrcore.errors import UsageError, UserCodeError
 from mrcore.executors.base import Step
 from mrcore.executors.job_events import Noted
 from mrcore.storage.intermediate.runfile import RunWriter
-from mrcore.testing.executor_work import PARTITIONS, Notes, Work, lines_of
+from mrcore.testing.executor_work import PARTITIONS, EventRecorder, Work, lines_of
 from mrcore.wire.cluster_messages import AttemptFinished
 from tests.distributed.liars import fare, predicted
 from tests.distributed.small_cluster import SmallCluster, wait_for
@@ -83,15 +83,15 @@ class SwappingWorker(Worker):
 
     swapped = 0
 
-    def _say(self, message):
-        path = self._path_of(message) if isinstance(message, AttemptFinished) else b""
+    def _report_to_coordinator(self, message):
+        path = self._output_path(message) if isinstance(message, AttemptFinished) else b""
         if path and message.attempt.job.endswith("p0") and os.path.lexists(path):
             self.swapped += 1
             os.unlink(path)
             with RunWriter(path, PARTITIONS, sync=False) as run:
                 for partition in range(PARTITIONS):
                     run.segment(partition, [b"\x03lie\x01"], lambda: 1)
-        super()._say(message)
+        super()._report_to_coordinator(message)
 
 
 @pytest.mark.slow
@@ -111,7 +111,7 @@ def test_readers_refuse_bytes_that_were_not_agreed_on(tmp_path):
 @pytest.mark.slow
 def test_a_restarted_coordinator_resumes_with_its_recorded_answers(tmp_path):
     work = Work(tmp_path / "job")
-    notes = Notes()
+    notes = EventRecorder()
     with contextlib.closing(SmallCluster(tmp_path, workers=3)) as cluster:
         with cluster.executor(work.folder, verify_tasks=1) as executor:
             results = executor.run(Step("map", work.map_specs(20)), notes)
@@ -125,9 +125,11 @@ def test_a_restarted_coordinator_resumes_with_its_recorded_answers(tmp_path):
 @pytest.mark.slow
 def test_the_cost_of_checks_is_reported_first_and_too_few_workers_are_refused(tmp_path, monkeypatch):
     monkeypatch.setattr(opening, "SETTLE_S", 0.3)  # how long a driver waits for more workers
-    assert told_cost(2, 3).startswith("each task runs 3 times, on different workers: the job takes about 3 times")
+    assert describe_verification_cost(2, 3).startswith(
+        "each task runs 3 times, on different workers: the job takes about 3 times"
+    )
     work = Work(tmp_path / "job")
-    notes = Notes()
+    notes = EventRecorder()
     with contextlib.closing(SmallCluster(tmp_path, workers=1)) as cluster:
         wait_for(cluster.server.coordinator.scheduler.hosts)
         with (

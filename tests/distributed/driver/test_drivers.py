@@ -88,7 +88,7 @@ def test_the_next_coordinator_knows_which_jobs_wait_for_a_driver(cluster, detach
     os.makedirs(cluster.folder + b"/state/detached/jold")
     cluster.start_server()
     assert waiting(cluster) == [name, "jold"]
-    assert cluster.server.driver_sessions[name].is_kept
+    assert cluster.server.driver_sessions[name].is_detached
     assert not os.path.exists(cluster.folder + b"/state/detached")
 
 

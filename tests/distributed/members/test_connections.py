@@ -31,12 +31,12 @@ def test_sending_tolerates_a_member_that_stops_reading(monkeypatch):
         select.select([go], [], [])
 
     with SegmentServer(listener) as server:
-        server.hear_members({name_of(KEY): KEY}, hear)
+        server.accept_members({name_of(KEY): KEY}, hear)
         connections = MemberConnections(loop, lambda: KEY, lambda text: None)
-        loop.soon(lambda: connections.say((address,), b"first"))
+        loop.soon(lambda: connections.send_message((address,), b"first"))
         wait_for(lambda: heard)
         for _ in range(2000):
-            loop.soon(lambda: connections.say((address,), bytes(50_000)))
+            loop.soon(lambda: connections.send_message((address,), bytes(50_000)))
         (outgoing,) = connections._outgoing.values()
         wait_for(lambda: not loop._calls and outgoing.connection.waiting > QUEUE_BYTES // 2)
         connection = outgoing.connection
@@ -60,10 +60,10 @@ def test_a_received_message_advances_the_clock_of_a_member(monkeypatch):
     port = socket.create_server(("127.0.0.1", 0))
     address = f"{PLAIN}127.0.0.1:{port.getsockname()[1]}"
     with SegmentServer(port) as server:
-        server.hear_members({name_of(KEY): KEY}, lambda body: effects.append(listener.stamp()))
+        server.accept_members({name_of(KEY): KEY}, lambda body: effects.append(listener.stamp()))
         connections = MemberConnections(loop, lambda: KEY, lambda text: None)
         cause = speaker.stamp()
-        loop.soon(lambda: connections.say((address,), b"news"))
+        loop.soon(lambda: connections.send_message((address,), b"news"))
         wait_for(lambda: effects)
         loop.soon(connections.close)
     loop.close()

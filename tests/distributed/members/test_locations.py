@@ -6,7 +6,7 @@ import pytest
 
 from mrcore.cluster import ORMap, ORSet, Replica
 from mrcore.cluster.chord.actions import EndRead, EndWrite
-from mrcore.distributed.members.entries import decode_entry, encode_entry, is_over, join_entries
+from mrcore.distributed.members.entries import decode_entry, encode_entry, is_entry_expired, join_entries
 from mrcore.distributed.members.locations import BLOCK, OPEN_MAX, Locations, entry_for
 from mrcore.distributed.members.node import Self
 from mrcore.errors import ProtocolError
@@ -59,10 +59,10 @@ def test_an_output_lookup_returns_all_holders(node, monkeypatch):
         one.add(output(task))
     two.add(output(1))
     two.add(HeldFile("p0.0.1.1.part-00001", 9, b"c" * 8))  # a part of one, which no other worker asks for by its task
-    one.look_after(has_coordinator=True)
+    one.publish_due(has_coordinator=True)
     assert node.writes == 0, "it tells readers itself"
     for worker in (one, two, one, two):
-        worker.look_after(has_coordinator=False)
+        worker.publish_due(has_coordinator=False)
     assert node.writes == 3, "one for each entry, and none when nothing is new"
     a = ("a:1", "a:2")
     b = ("b:1", "b:2")
@@ -70,13 +70,13 @@ def test_an_output_lookup_returns_all_holders(node, monkeypatch):
     one.drop("p0.0.1.7")  # an attempt that was told to stop; the worker has the output of another one
     assert found(node, [1]) == {"p0.0.1.1": (a, (b,))}
     one.drop("p0.0.1.1")
-    one.look_after(has_coordinator=False)
+    one.publish_due(has_coordinator=False)
     assert found(node, [1]) == {"p0.0.1.1": (b, ())}
     node.number = 2  # a new ring, which knows nothing
     node.values.clear()
     one.forget("p0")
     for worker in (one, two):
-        worker.look_after(has_coordinator=False)
+        worker.publish_due(has_coordinator=False)
     assert found(node, [0, 1]) == {"p0.0.1.1": (b, ())}
 
 
@@ -86,7 +86,7 @@ def test_the_last_writer_does_not_hide_other_holders(join):
     node = FakeNode(join)
     for task, worker in enumerate(workers(node, "a", "b")):
         worker.add(output(task))
-        worker.look_after(has_coordinator=False)
+        worker.publish_due(has_coordinator=False)
     assert len(found(node, [0, 1])) == (2 if join is join_entries else 1)
 
 
@@ -123,7 +123,7 @@ def test_location_entries_expire():
     delta = holders.update(1, ORSet.add, Replica(1, "x"), "v")
     joined = join_entries(encode_entry(holders, 50), encode_entry(delta, 60))
     assert (decode_entry(joined)[0].value(), decode_entry(joined)[1]) == ({1: frozenset({"v"})}, 60)
-    assert is_over(joined, 61) and not is_over(joined, 60) and is_over(joined, time.time())
+    assert is_entry_expired(joined, 61) and not is_entry_expired(joined, 60) and is_entry_expired(joined, time.time())
     many = ORMap(ORSet())
     for key in range(40):
         many.update(key, ORSet.add, Replica(1, "x"), "v" * 1500)

@@ -8,7 +8,7 @@ import mrcore as mr
 from mrcore.cli.main import main
 from mrcore.cluster import Membership
 from mrcore.distributed.driver import task_packer
-from mrcore.distributed.driver.input_finder import look_where_told
+from mrcore.distributed.driver.input_finder import use_default_cluster_inputs
 from mrcore.distributed.members import own_entries, ring_membership
 from mrcore.storage.inputs import remote_files
 from tests.distributed.small_cluster import SmallCluster, wait_for
@@ -28,7 +28,7 @@ def start(tmp_path, monkeypatch):
             cluster = stack.enter_context(contextlib.closing(SmallCluster(tmp_path / "cluster", 4, has_hosts=True)))
             monkeypatch.setenv("MRCORE_COORDINATOR", cluster.server.addresses[0])
             monkeypatch.setenv("MRCORE_TOKEN_FILE", str(tmp_path / "cluster" / "token"))
-            look_where_told()
+            use_default_cluster_inputs()
             return cluster
 
         yield start
@@ -64,7 +64,7 @@ def test_tasks_find_where_parts_are_now(start, tmp_path, monkeypatch):
     wait_for(lambda: all(node.ring.is_member and len(node.workers) == 4 for node in nodes))
     put_and_move(cluster, tmp_path, monkeypatch)
     own = [worker._members.parts._own for worker in cluster.workers]
-    wait_for(lambda: sum(len(one._written) for one in own) == 4 and not any(one._new for one in own))
+    wait_for(lambda: sum(len(one._written) for one in own) == 4 and not any(one._dirty for one in own))
     assert count_words() == [(b"word", 100 * FILES)]
 
 

@@ -50,16 +50,16 @@ class Bus:
             self.said = []
             for to, body in said:
                 if to in self.rings:
-                    self.rings[to].hear(body[1:])
+                    self.rings[to].receive_message(body[1:])
             for ring in self.rings.values():
-                ring.look_after(time.monotonic_ns())
+                ring.run_timers(time.monotonic_ns())
             if not self.said:
                 time.sleep(0.001)
 
     def found(self):
         members = [ring.me.member for ring in self.rings.values()]
         for ring in self.rings.values():
-            ring.found(7, members)
+            ring.create_ring(7, members)
         self.learn()
 
     def learn(self):
@@ -92,7 +92,7 @@ def test_members_and_guests_find_what_was_written(bus):
     one, *_, last = bus.rings.values()
     assert bus.ask(one, "write", 5, entry("v")).hosts == 3
     guest = bus.add(9)
-    guest.visit(7)
+    guest.use_as_client(7)
     bus.learn()
     for ring in (last, guest):
         assert decode_entry(bus.ask(ring, "read", 5).state)[0].value() == {"key": {"v"}}
@@ -125,10 +125,10 @@ def test_fully_isolated_members_form_a_new_ring(bus):
             ring.node.successors = drop_first(ring.node.successors)
     bus.run(lambda: not any(ring.is_member for ring in bus.rings.values()))
     for ring in bus.rings.values():
-        ring.visit(0)
+        ring.use_as_client(0)
     members = [bus.contacts[number].member for number in range(SIZE)]
     for ring in bus.rings.values():
-        ring.found(8, members)
+        ring.create_ring(8, members)
     assert all(ring.is_member for ring in bus.rings.values())
 
 
@@ -141,7 +141,7 @@ def test_a_member_that_the_others_have_lost_joins_again(bus, monkeypatch):
         ring.node.successors = tuple(members[(number + one) % len(members)] for one in (1, 2, 3))
         ring.node.routes.learn(members)
     lost.node._notify = lambda: None  # or the ring would mend itself
-    lost._next_look = 0
+    lost._next_self_check = 0
     life = lost.me.life
     bus.run(lambda: bus.notes)
     assert "dropped out of the ring" in bus.notes[0]
@@ -153,10 +153,10 @@ def test_foreign_rings_and_forged_positions_are_ignored(bus):
     one, two, *_ = bus.rings.values()
     question = messages.Fetch(two.node.me, one.node.me, 1, 5)
     bus.said.clear()
-    one.hear(module._RING.pack(8) + messages.encode(question))
+    one.receive_message(module._RING.pack(8) + messages.encode(question))
     assert bus.said == []
-    one.hear(module._RING.pack(7) + messages.encode(question))
+    one.receive_message(module._RING.pack(7) + messages.encode(question))
     assert len(bus.said) == 1
     for false in (two.node.me._replace(id=1), make_member("x", "h1", 0)):
         with pytest.raises(ProtocolError, match="position that does not match"):
-            one.hear(module._RING.pack(7) + messages.encode(messages.Fetch(false, one.node.me, 1, 5)))
+            one.receive_message(module._RING.pack(7) + messages.encode(messages.Fetch(false, one.node.me, 1, 5)))

@@ -28,7 +28,7 @@ def test_an_invalid_member_address_crashes_no_peer(cluster):
     """Neither a record whose address leads nowhere, nor a worker with an address that nobody can name."""
     first, *others = [worker._members.node for worker in cluster.workers]
     seen = cluster.server.members
-    first._loop.soon(lambda: first._do(first._gossip.move("nonsense", time.monotonic_ns())))
+    first._loop.soon(lambda: first._execute_actions(first._gossip.move("nonsense", time.monotonic_ns())))
     heard = [node._gossip.members for node in [*others, seen.node]]
     name = first._gossip.name
     wait_for(lambda: [members[name].address for members in heard] == ["nonsense"] * len(heard))

@@ -4,14 +4,14 @@ import pytest
 
 from mrcore.cluster.pbft.messages import encode, make_request
 from mrcore.distributed.pbft.client_sessions import ASKED_BYTES_MAX, ClientSessions
-from mrcore.distributed.pbft.clients import listening, name_of_client
+from mrcore.distributed.pbft.clients import subscription_statement, name_of_client
 from mrcore.distributed.pbft.step_loop import StepLoop
-from mrcore.net.greeting import Known
+from mrcore.net.greeting import AuthenticatedConnection
 from mrcore.net.process_clock import process_clock
 from mrcore.net.signatures import SignatureVerifier, SigningKey
 from mrcore.net.tcp import End
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
-from mrcore.wire.greetings import SPOKEN, Role
+from mrcore.wire.greetings import SUPPORTED_VERSIONS, Role
 from mrcore.wire.handshake import Peer
 from mrcore.wire.ordered_messages import FROM_CLIENT, TO_CLIENT, Identify, Listen, Order, Said
 from mrcore.wire.peer_messages import OfferBlobs, OfferedBlob
@@ -33,7 +33,7 @@ class Owner:
     def take_blobs(self, client, message):
         self.files.append(message)
 
-    def lose(self, client, connection, *, is_broken):
+    def on_client_lost(self, client, connection, *, is_broken):
         self.lost.append((client, connection, is_broken))
 
 
@@ -49,7 +49,7 @@ class FakeConnection:
         self._frames = StampedFrames(process_clock())
         self._said = StampedFrames(process_clock())
         self._unread = [b""]
-        sessions.admit(Known(self, Peer(role, "w", SPOKEN.newest, is_newer=False), b""))
+        sessions.admit(AuthenticatedConnection(self, Peer(role, "w", SUPPORTED_VERSIONS.newest, is_newer=False), b""))
 
     def send(self, data):
         self.heard += [TO_CLIENT.decode(one) for one in self._frames.feed(data)]
@@ -62,7 +62,7 @@ class FakeConnection:
 
     def say(self, message):
         self._unread = [self._said.encode(FROM_CLIENT.encode(message))]
-        self._sessions._loop.stir(self.fd)
+        self._sessions._loop.signal_readable(self.fd)
 
 
 @pytest.fixture
@@ -71,7 +71,7 @@ def sessions():
 
 
 def listen(key, connection, number=0):
-    return Listen(name_of_client(key.public), connection, number, key.sign(listening(BINDING)))
+    return Listen(name_of_client(key.public), connection, number, key.sign(subscription_statement(BINDING)))
 
 
 def test_a_client_that_listens_late_receives_all_messages(sessions):
@@ -80,9 +80,9 @@ def test_a_client_that_listens_late_receives_all_messages(sessions):
     connection = FakeConnection(sessions)
     name = name_of_client(key.public)
     connection.say(listen(key, 1, 5))
-    sessions.say(name, first := Said(2, 1, b"a"))
-    sessions.look({name: 2})
-    sessions.say(name, second := Said(2, 2, b"b"))
+    sessions.send_output(name, first := Said(2, 1, b"a"))
+    sessions.expire_clients({name: 2})
+    sessions.send_output(name, second := Said(2, 2, b"b"))
     connection.say(listen(key, 2))
     assert connection.heard == [Identify(b"me"), first, second]
 
@@ -92,8 +92,8 @@ def test_a_new_connection_gets_messages_before_the_state_machine_knows_it(sessio
     key = SigningKey()
     connection = FakeConnection(sessions)
     connection.say(listen(key, 2))
-    sessions.look({name_of_client(key.public): 1})
-    sessions.say(name_of_client(key.public), piece := Said(2, 1, b"registered"))
+    sessions.expire_clients({name_of_client(key.public): 1})
+    sessions.send_output(name_of_client(key.public), piece := Said(2, 1, b"registered"))
     assert connection.heard[-1] == piece
 
 
@@ -137,7 +137,7 @@ def test_a_client_cut_off_for_not_reading_counts_as_gone(sessions):
     connection = FakeConnection(sessions)
     connection.say(listen(key, 1))
     connection.end = End.SILENT
-    sessions.look({})
+    sessions.expire_clients({})
     assert sessions._clients[name_of_client(key.public)].link is None
 
 

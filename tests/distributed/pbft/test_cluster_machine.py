@@ -49,7 +49,7 @@ class Outside:
         self.said = []
         self.notes = []
 
-    def say(self, client, connection, number, data, *, is_over):
+    def emit_output(self, client, connection, number, data, *, is_over):
         self.said.append((client, connection, number, data, is_over))
 
     def forget(self):
@@ -58,11 +58,11 @@ class Outside:
     def note(self, text):
         self.notes.append(text)
 
-    def settle(self, step, blobs):
+    def fetch_missing_blobs(self, step, blobs):
         pass
 
-    pin = settle
-    unpin = settle
+    pin = fetch_missing_blobs
+    unpin = fetch_missing_blobs
 
 
 class Worker:
@@ -175,7 +175,7 @@ def test_state_machine_output_does_not_depend_on_the_hash_seed():
 from tests.distributed.pbft.test_cluster_machine import Worker, machine, play
 one, _ = machine()
 play(one, [Worker(name) for name in "abcdefgh"], 9)
-print(one.said.hex())
+print(one.output_hash.hex())
 """
     command = [sys.executable, "-P", "-c", program]
     path = os.pathsep.join([*sys.path, str(Path(__file__).parents[3])])  # last: the checkout may have no kernels
@@ -190,20 +190,20 @@ def test_a_defect_of_one_request_does_not_hit_others_that_were_ordered_with_it(m
     """A driver that is refused gives up."""
     one, outside = machine()
     workers = [Worker(name) for name in "abc"]
-    real = ClusterMachine._hear
+    real = ClusterMachine._receive_client_data
 
     def hear(machine, client, words):
         if client == workers[1].name:
             raise ZeroDivisionError("a defect")
         return real(machine, client, words)
 
-    monkeypatch.setattr(ClusterMachine, "_hear", hear)
+    monkeypatch.setattr(ClusterMachine, "_receive_client_data", hear)
     said = [worker.say(register(worker), is_new=True) for worker in workers]
     assert one.execute(SECOND, said) == [DONE, REFUSED, DONE]
     assert [note for note in outside.notes if "a defect" in note] == outside.notes[-1:]
     another, _ = machine()
     another.restore(one.snapshot())
-    assert another.said == one.said and list(another.callers) == [workers[2].name]
+    assert another.output_hash == one.output_hash and list(another.callers) == [workers[2].name]
 
 
 def test_old_requests_cannot_be_played_again():

@@ -14,7 +14,7 @@ from tests.distributed.small_cluster import wait_for
 
 def starts_code_of_its_own(seat):
     """It tells each worker to run a task that nobody has submitted, in the place of what the cluster says."""
-    say = seat.say
+    say = seat.emit_output
 
     def lie(client, connection, number, data, *, is_over):
         order = StartAttempt(AttemptId("evil-p0", 0, 0, 1), 1, b"code", 0)
@@ -26,13 +26,13 @@ def starts_code_of_its_own(seat):
             is_over=is_over,
         )
 
-    seat.say = lie
+    seat.emit_output = lie
 
 
 def says_nothing(seat):
     """It hears all, and takes part in nothing."""
     seat.send = lambda to, message: None
-    seat.say = lambda *what, **more: None
+    seat.emit_output = lambda *what, **more: None
 
 
 def invents_what_workers_say(seat):

@@ -41,7 +41,7 @@ def states(group):
 
     def look():
         machines = [seat.machine for seat in group.seats.values() if seat is not None]
-        return {(len(one._steps), one.said) for one in machines}
+        return {(len(one._steps), one.output_hash) for one in machines}
 
     wait_for(lambda: len(look()) == 1)
     return look()

@@ -38,8 +38,8 @@ def test_a_coordinator_still_proposes_ticks_after_its_clock_is_set_back(runner):
 def test_a_client_that_is_gone_is_named_once(runner):
     """A coordinator may be cut off for weeks, and notices every half a minute that its clients are gone."""
     for _ in range(3):
-        runner.notice("a", 1, is_broken=True)
-        runner.notice("b", 1, is_broken=False)
+        runner.report_lost_client("a", 1, is_broken=True)
+        runner.report_lost_client("b", 1, is_broken=False)
     runner.work(time.monotonic_ns() + 10**9)
     data = runner.replica.execution.requests.waiting[name_of_coordinator(1)].data
     assert decode_ordered(data).gone == (("a", 1, True), ("b", 1, False))

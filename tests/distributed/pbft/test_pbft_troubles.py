@@ -87,8 +87,8 @@ def test_a_primary_that_was_stopped_continues_as_a_backup(group, tmp_path):
 def test_a_primary_may_fail_at_any_time_during_job_submission(group, tmp_path, monkeypatch, moment):
     """Before a quorum has the job's files, when it has them and not the job, and when it has both."""
     seats = list(group.seats.values())
-    spread = QuorumFiles.spread
-    settle = group.seats[1].settle
+    spread = QuorumFiles.replicate_blobs
+    settle = group.seats[1].fetch_missing_blobs
     holders = []
     stopping = threading.Thread(target=group.stop_seat, args=[1])
 
@@ -108,8 +108,8 @@ def test_a_primary_may_fail_at_any_time_during_job_submission(group, tmp_path, m
         stop("before")
         spread(files, step, blobs, submit)
 
-    monkeypatch.setattr(QuorumFiles, "spread", spread_and_stop)
-    seats[0].settle = lambda step, blobs: (settle(step, blobs), stop("after"))
+    monkeypatch.setattr(QuorumFiles, "replicate_blobs", spread_and_stop)
+    seats[0].fetch_missing_blobs = lambda step, blobs: (settle(step, blobs), stop("after"))
     run_job(group, tmp_path / "job")
     wait_for(lambda: stopping.ident)
     stopping.join()
@@ -120,9 +120,9 @@ def test_a_primary_may_fail_at_any_time_during_job_submission(group, tmp_path, m
 def test_a_coordinator_that_the_driver_gives_no_files_gets_them_from_the_others(group, tmp_path):
     seat = group.seats[4]
     wanted = []
-    settle = seat.settle
+    settle = seat.fetch_missing_blobs
     seat.take_blobs = lambda client, message: None
-    seat.settle = lambda step, blobs: (wanted.extend(blobs), settle(step, blobs))
+    seat.fetch_missing_blobs = lambda step, blobs: (wanted.extend(blobs), settle(step, blobs))
     run_job(group, tmp_path / "job")
     wait_for(lambda: wanted and all(blob.name in seat.blobs for blob in wanted))
 

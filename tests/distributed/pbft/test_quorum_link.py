@@ -37,7 +37,7 @@ def test_a_coordinator_flooding_messages_cannot_exhaust_memory(link):
     tracemalloc.start()
     try:
         for number in range(2, 66):
-            link._hear(0, Said(1, number, bytes([number]) * MIB))
+            link._receive_output(0, Said(1, number, bytes([number]) * MIB))
         assert tracemalloc.get_traced_memory()[0] < 4 * MIB
     finally:
         tracemalloc.stop()
@@ -47,7 +47,7 @@ def test_messages_confirmed_by_two_coordinators_are_delivered_in_order(link):
     said = (0, 2, b"b"), (1, 2, b"b"), (2, 1, b"x"), (0, 1, b"a"), (0, 1, b"x"), (3, 1, b"a")
     for coordinator, number, word in said:
         assert link._connection.receive() is None
-        link._hear(coordinator, Said(1, number, word))
+        link._receive_output(coordinator, Said(1, number, word))
     assert link._connection.receive() == b"ab"
 
 
@@ -55,7 +55,7 @@ class Lines:
     def __init__(self):
         self.said = []
 
-    def say_to(self, number, message):
+    def send_to_replica(self, number, message):
         self.said.append((number, message))
         return True
 
@@ -68,20 +68,20 @@ def test_another_coordinator_is_asked_if_one_sends_unrequested_data(monkeypatch)
     files.ask(AskPiece("a" * 64, 0))
     for data in (b"", b"x"):
         now[0] += 2
-        files.hear(0, BlobPiece("b" * 64, 0, data))
+        files.handle_message(0, BlobPiece("b" * 64, 0, data))
         files.work(now[0])
     assert got == [None]
     files.ask(AskPiece("a" * 64, 0))
     assert [number for number, _ in lines.said] == [0, 1]
-    files.hear(1, BlobPiece("a" * 64, 0, b"x"))
+    files.handle_message(1, BlobPiece("a" * 64, 0, b"x"))
     assert got[1:] == [BlobPiece("a" * 64, 0, b"x")] and files.due == NEVER
 
 
 def test_a_coordinator_flooding_requests_cannot_exhaust_memory():
     files = QuorumFiles(Lines(), 4, 3, lambda message: None)
     for offset in range(1000):
-        files.hear(0, AskPiece("a" * 64, offset))
-    files.hear(1, AskPiece("b" * 64, 0))
+        files.handle_message(0, AskPiece("a" * 64, offset))
+    files.handle_message(1, AskPiece("b" * 64, 0))
     assert len(files._askers) == quorum_files.ASKS_MAX + 1
 
 
@@ -89,10 +89,10 @@ def test_a_driver_receives_the_reason_why_its_job_does_not_start():
     """The disks of two coordinators may be full."""
     files = QuorumFiles(lines := Lines(), 4, 3, print)
     told = []
-    lines.say_to_all = lines.said.append
-    files.late = lambda step, why: told.append((step, why[:17]))
-    files.spread("j-p0", [TaskBlob("a" * 64, 1)], print)
+    lines.broadcast = lines.said.append
+    files.on_upload_delayed = lambda step, why: told.append((step, why[:17]))
+    files.replicate_blobs("j-p0", [TaskBlob("a" * 64, 1)], print)
     for number in (0, 2, 2):
-        files.hear(number, HaveBlobs("j-p0"))
+        files.handle_message(number, HaveBlobs("j-p0"))
     files.work(files.due)
     assert told == [("j-p0", "2 of 4 coordinato")] and len(lines.said) == 2

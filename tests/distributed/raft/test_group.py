@@ -21,7 +21,7 @@ from mrcore.executors.base import Watcher
 from mrcore.executors.job_events import AttemptBegan
 from mrcore.net.addresses import Address
 from mrcore.storage.journals.disk import RealFile
-from mrcore.testing.executor_work import Notes, Work, lines_of
+from mrcore.testing.executor_work import EventRecorder, Work, lines_of
 from tests.distributed.raft.small_group import SmallGroup, free_addresses
 from tests.distributed.small_cluster import wait_for
 
@@ -38,7 +38,7 @@ def run_job(group, folder, watcher=None):
 def run_checked_job(group, folder, stop):
     """Starts two workers that check each other's results in a job, and calls ``stop`` when the first one is there."""
     work = Work(folder)
-    notes = Notes()
+    notes = EventRecorder()
     with mock.patch.object(opening, "SETTLE_S", 0), group.executor(work.folder, verify_tasks=1) as executor:
         group.workers = [group.start_worker(number) for number in range(2)]  # only now: one alone would be too few
         results = executor.run(work.count_step(6), notes)
@@ -93,7 +93,7 @@ def test_a_job_continues_when_its_leader_is_gone(group, tmp_path):
 def test_a_leader_may_fail_at_any_time_during_job_submission(group, tmp_path, monkeypatch, moment):
     """Before a quorum has the job's files, when it has them and not the job, and when it has both."""
     leader = group.leader
-    spread = RaftBackend.spread
+    spread = RaftBackend.replicate_blobs
     submit = ClusterServer.submit
     stopping = threading.Thread(target=group.stop_seat, args=[leader])
 
@@ -113,7 +113,7 @@ def test_a_leader_may_fail_at_any_time_during_job_submission(group, tmp_path, mo
             server.coordinator.flush(time.monotonic_ns())
             stop()
 
-    monkeypatch.setattr(RaftBackend, "spread", spread_or_stop)
+    monkeypatch.setattr(RaftBackend, "replicate_blobs", spread_or_stop)
     monkeypatch.setattr(ClusterServer, "submit", submit_and_stop)
     run_job(group, tmp_path / "job")
     stopping.join()

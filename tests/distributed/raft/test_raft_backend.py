@@ -11,7 +11,7 @@ from mrcore.cluster.clocks.interval import IntervalClock
 from mrcore.distributed.raft.raft_backend import RaftBackend, RaftLog
 from mrcore.distributed.raft.replica import Decided, Replica
 from mrcore.net.event_loop import EventLoop
-from mrcore.net.greeting import Known
+from mrcore.net.greeting import AuthenticatedConnection
 from mrcore.net.tcp import TcpConnection
 from tests.distributed.raft.small_group import free_addresses
 from tests.distributed.small_cluster import wait_for
@@ -27,7 +27,7 @@ def test_a_worker_that_connects_during_coordinator_shutdown_is_notified(monkeypa
     loop.close()
     ours, theirs = socket.socketpair()
     with theirs:
-        backend.pass_on(Known(TcpConnection(ours, lambda fd, mask: None), None, b""))
+        backend.pass_on(AuthenticatedConnection(TcpConnection(ours, lambda fd, mask: None), None, b""))
         backend.leave()
         assert theirs.recv(1) == b""
 
@@ -39,10 +39,10 @@ def test_only_voters_make_a_job_safe(group):
         group.stop_seat(number)
     group.addresses = (*group.addresses, *free_addresses(2))
     group.start_server()
-    assert "at most 1 of 3" in group.server.backend.safe
+    assert "at most 1 of 3" in group.server.backend.durability
     for number in (4, 5):
         group.start_seat(number, joins=True)
-    wait_for(lambda: any(server and "at most 2 of 5" in server.backend.safe for server in servers(group)))
+    wait_for(lambda: any(server and "at most 2 of 5" in server.backend.durability for server in servers(group)))
 
 
 def servers(group):
@@ -54,10 +54,10 @@ def test_a_step_waits_until_the_group_says_that_a_quorum_has_its_files(monkeypat
     asked = []
     told = []
     leader = SimpleNamespace(blobs=None, addresses=())
-    leader.spread = lambda step, blobs, then: asked.append(then)
+    leader.replicate_blobs = lambda step, blobs, then: asked.append(then)
     backend = RaftBackend(leader, None, b"")
     backend.listen(SimpleNamespace(soon=lambda call: call()), print)
-    backend.spread("j-p0", [], lambda: told.append(True))
+    backend.replicate_blobs("j-p0", [], lambda: told.append(True))
     assert not told
     asked.pop()()
     assert told

@@ -37,7 +37,7 @@ def depose(group):
         node = seat.runner.node
         node.now_ns = time.monotonic_ns()
         node.follow(node.term)
-        seat.runner._do(node._take_actions())
+        seat.runner._execute_actions(node._take_actions())
 
     on_loop(seat.loop, down)
     return group.leader

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 from mrcore.base.ids import AttemptId
 from mrcore.distributed.worker.coordinator_link import CoordinatorLink, Facts
-from mrcore.net.greeting import Known
+from mrcore.net.greeting import AuthenticatedConnection
 from mrcore.net.process_clock import ProcessClock, process_clock
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.cluster_fields import NoteKind
@@ -36,7 +36,7 @@ def test_offline_notes_are_sent_before_the_attempt_result_with_their_own_time():
     line = Line()
     frames = StampedFrames(ProcessClock())
     registered = frames.encode(wire.FROM_COORDINATOR.encode(wire.Registered(3, 10**10, 10**9)))
-    link._adopt(Known(line, SimpleNamespace(identity="coordinator"), registered))
+    link._adopt(AuthenticatedConnection(line, SimpleNamespace(identity="coordinator"), registered))
     heard = [(wire.FROM_WORKER.decode(payload), frames.stamp) for payload in frames.feed(line.sent)]
     assert [type(message) for message, _ in heard] == [wire.Register, wire.AttemptNoted, wire.AttemptFinished]
     assert before < heard[1][1] < after < heard[0][1]

@@ -44,7 +44,7 @@ def test_a_copy_is_held_like_an_output_of_this_worker_if_there_is_room(disk, tmp
         (port.source / f"{JOB}.0.7.1").write_bytes(bytes(2000))
         for name in (f"{JOB}.0.7.1", f"{JOB}.0.8.1"):  # nobody has the second one
             file = fields.InputFile(name, 2000, xxh3_64_digest(bytes(2000)), (f"127.0.0.1:{port.port}",))
-            copies.make(wire.CopyOutput(1, file, fields.JobKey(JOB, KEY)))
+            copies.replicate_output(wire.CopyOutput(1, file, fields.JobKey(JOB, KEY)))
         if disk.limit is None:
             loop.step(), loop.step()
             assert held == [fields.HeldFile(f"{JOB}.0.7.1", 2000, xxh3_64_digest(bytes(2000)))]
@@ -53,7 +53,7 @@ def test_a_copy_is_held_like_an_output_of_this_worker_if_there_is_room(disk, tmp
                 fetcher.add([port.wanted(held[0].name, WHOLE)])
                 assert port.told()[0].size == 2000
             assert disk.held >= 2000
-        copies.rest(), copies.rest()  # no thread is left then
+        copies.close_idle_fetchers(), copies.close_idle_fetchers()  # no thread is left then
         assert disk.held == 2000 * len(held)
         copies.forget(JOB)
         assert len([*job.iterdir(), *(tmp_path / "copies").iterdir()]) == len(held)

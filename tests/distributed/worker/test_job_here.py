@@ -42,7 +42,7 @@ class Machine:
     def start(self, task, attempt=ATTEMPT, inputs=()):
         self.job.start(wire.StartAttempt(attempt, 1, task, 0, inputs, len(inputs)))
         while self.asked:
-            self.puller.take(piece_of(self.there, self.asked.pop(0)))
+            self.puller.receive_piece(piece_of(self.there, self.asked.pop(0)))
 
 
 def task_with(context, spec):

@@ -136,8 +136,8 @@ def test_workers_read_a_growing_log_as_it_was_planned(cluster, tmp_path, monkeyp
     log = tmp_path / "app.log"
     executor = on(cluster, tmp_path)
     if way != "shared":  # as if the file were on another machine than the tasks
-        monkeypatch.setattr(job_here, "state_here", lambda sent: None)
-        monkeypatch.setattr("mrcore.distributed.sent_tasks.state_here", lambda sent: None)
+        monkeypatch.setattr(job_here, "local_input_state", lambda sent: None)
+        monkeypatch.setattr("mrcore.distributed.sent_tasks.local_input_state", lambda sent: None)
     options_of(executor)
 
     def grow(line):

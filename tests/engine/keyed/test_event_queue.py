@@ -7,13 +7,13 @@ import random
 import pytest
 from keyed_reference import block_of, records_of, reopened, run_folder, seeds, time_word, word
 
-from mrcore.engine.keyed.event_queue import RUNS_MAX, EventQueue, border_of, time_key, time_of
+from mrcore.engine.keyed.event_queue import RUNS_MAX, EventQueue, key_after_watermark, time_key, time_of
 from mrcore.engine.keyed.runs import TIMERS, Run
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
 
 
 def taken(queue, watermark, others=()):
-    return records_of(b"".join([events for events, _ in queue.take(border_of(watermark), others)]))
+    return records_of(b"".join([events for events, _ in queue.take(key_after_watermark(watermark), others)]))
 
 
 @pytest.mark.parametrize("time", [TIME_MIN, -1, 0, TIME_MAX - 1, TIME_MAX])
@@ -79,7 +79,7 @@ def test_events_from_the_limit_on_may_be_added_between_blocks(memory, tmp_path):
     for _ in range(1500):
         add(rng.randrange(1000))
         queue.fit()
-    for events, limit in queue.take(border_of(900)):
+    for events, limit in queue.take(key_after_watermark(900)):
         found += records_of(events)
         assert found == sorted([record for record in added if record[0] < limit])
         add(time_of(limit) + rng.randint(1, 30))

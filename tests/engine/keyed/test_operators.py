@@ -12,7 +12,7 @@ from mrcore.engine.keyed import operators, steps
 from mrcore.engine.keyed.keyed_process import KeyedProcess
 from mrcore.engine.keyed.runs import ARRIVED
 from mrcore.formats.row_form import Column
-from mrcore.streaming.state.sorted_runs import begun
+from mrcore.streaming.state.sorted_runs import start_first_slice
 from mrcore.windowing.times import EVENT_MAX, EVENT_MIN, TIME_MAX, TIME_MIN
 
 SIDE = steps.Side((Column("t", "int"), Column("k", "string"), Column("n", "int"), Column("pad", "binary")), ("k",))
@@ -44,7 +44,7 @@ class Halves:
         return rows_of(self.operator.run([self.buffer.release(watermark)], watermark))
 
     def checkpoint(self):
-        return itertools.chain(self.buffer.checkpoint(), *map(begun, self.operator.checkpoint()))
+        return itertools.chain(self.buffer.checkpoint(), *map(start_first_slice, self.operator.checkpoint()))
 
     def restore(self, files, watermark):
         for file in files:

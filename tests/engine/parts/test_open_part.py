@@ -14,7 +14,7 @@ from mrcore.formats.row_form import Column, TableForm
 from mrcore.formats.text.text_options import TextOptions
 from mrcore.kernels.values.columns import Columns
 from mrcore.storage.intermediate.column_file import read_batches
-from mrcore.storage.outputs.part_list import beside, read_list
+from mrcore.storage.outputs.part_list import listed_part_path, read_list
 from mrcore.storage.outputs.partfile import file_check
 
 COLUMNS = (Column("n", "int"),)
@@ -37,7 +37,7 @@ def read_parquet(path):
 
 
 def read_folders(path):
-    return [value for part in read_list(path) for value in read_text(beside(path, part))]
+    return [value for part in read_list(path) for value in read_text(listed_part_path(path, part))]
 
 
 KINDS = {

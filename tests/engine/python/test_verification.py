@@ -9,14 +9,14 @@ import mrcore as mr
 from mrcore.engine.aggregates.function_aggregates import Reduce
 from mrcore.engine.context import Context
 from mrcore.engine.operators.program import Shuffle
-from mrcore.engine.python.verification import STATES_MAX, VALUES_MAX, is_tried, tried, tried_again
+from mrcore.engine.python.verification import STATES_MAX, VALUES_MAX, is_verifiable, verify_and_fold, tried_again
 from mrcore.errors import UserCodeError
 from mrcore.kernels.python.codec import State
 
 
 def verified(shuffle, key, values, ctx):
     """The values that a fold sees, behind the sample that the reduce task gets."""
-    sample, *seen = tried(shuffle, key, values, ctx, lambda each: each)
+    sample, *seen = verify_and_fold(shuffle, key, values, ctx, lambda each: each)
     assert type(sample) is State
     assert list(sample) == seen[:VALUES_MAX]
     return seen
@@ -136,7 +136,7 @@ def in_parts(shuffle, parts, ctx):
         if shuffle.combine is None
         else lambda each: [value for _, value in shuffle.combine("k", each, ctx)]
     )
-    return [state for part in parts for state in tried(shuffle, "k", part, ctx, fold)]
+    return [state for part in parts for state in verify_and_fold(shuffle, "k", part, ctx, fold)]
 
 
 @each("name", [name for name in BROKEN if name != "twice"])
@@ -150,7 +150,7 @@ def test_single_values_from_separate_tasks_are_verified_together(ctx, name):
 
 
 @each("cut", range(1, len(VALUES)))
-@each("name", [name for name in SOUND if is_tried(SOUND[name])])
+@each("name", [name for name in SOUND if is_verifiable(SOUND[name])])
 def test_a_reduce_task_sees_the_states_without_the_samples(ctx, name, cut):
     states = in_parts(SOUND[name], [VALUES[:cut], VALUES[cut:]], ctx)
     assert list(tried_again(SOUND[name], "k", states, ctx)) == [one for one in states if type(one) is not State]

@@ -135,7 +135,9 @@ def scanned(span, columns, limit=1 << 30, **more):
 
 
 def without_pyarrow(monkeypatch):
-    monkeypatch.setattr(ParquetReader, "_open_table", lambda *arguments: pytest.fail(f"pyarrow reads {arguments}"))
+    monkeypatch.setattr(
+        ParquetReader, "_open_with_pyarrow", lambda *arguments: pytest.fail(f"pyarrow reads {arguments}")
+    )
 
 
 SOAK = [pytest.param(one, 150, marks=pytest.mark.soak) for one in (by_pyarrow, by_duckdb, by_polars)]

@@ -7,7 +7,7 @@ import os
 import pytest
 
 from mrcore.engine.scan import row_boundaries, text_rows
-from mrcore.engine.scan.row_reader import Doubt, read_rows
+from mrcore.engine.scan.row_reader import UnverifiedRowError, read_rows
 from mrcore.engine.scan.text_rows import RowReader
 from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import BadRecordError, BudgetError, InputError
@@ -54,7 +54,7 @@ def test_each_cut_gives_each_row_once_or_ranges_that_do_not_meet(quoted, monkeyp
         reader = RowReader(RowSource((), Csv(), COLUMNS), MEMORY)
         try:
             count = sum(batch.rows for batch in reader.batches(Span(path, cut, size, size)))
-        except Doubt:
+        except UnverifiedRowError:
             count = -1
         assert (reader.ranges[0].first == end) == (count == len(rows) - len(first)), cut
         wrong += reader.ranges[0].first != end

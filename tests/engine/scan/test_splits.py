@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from mrcore.engine.scan import splits
 from mrcore.engine.scan.splits import FILE_COST, SLACK, plan_equal_splits, plan_splits
 from mrcore.engine.spec import Span
-from mrcore.formats.discovery.inputs import LOOK_BYTES, Input
+from mrcore.formats.discovery.inputs import SNIFF_FILE_BYTES_MIN, Input
 
 sizes = st.lists(st.none() | st.integers(0, 60), max_size=12)
 
@@ -80,7 +80,7 @@ def test_empty_input_gives_no_tasks(inputs):
 # ---- equal splits -------------------------------------------------------------------------------------
 
 MIB = 1 << 20
-mixed = st.lists(st.none() | st.integers(0, 2 * LOOK_BYTES) | st.integers(0, 99 * MIB), max_size=12)
+mixed = st.lists(st.none() | st.integers(0, 2 * SNIFF_FILE_BYTES_MIN) | st.integers(0, 99 * MIB), max_size=12)
 
 
 def bytes_of(tasks):
@@ -97,7 +97,7 @@ def test_equal_splits_cover_every_byte_once_and_cut_only_files_that_were_looked_
         own = [span for span in spans if span.document == document]
         assert [0, *[span.stop for span in own]] == [*[span.start for span in own], source.size or 0]
         assert all(span.start < span.stop for span in own) or source.size is None
-        if whole or source.bytes < LOOK_BYTES:
+        if whole or source.bytes < SNIFF_FILE_BYTES_MIN:
             assert len(own) == (source.size != 0)
     assert all(len(task) == 1 for task in tasks if any(span.is_stream for span in task))
 

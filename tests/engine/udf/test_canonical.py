@@ -256,7 +256,7 @@ def test_sets_that_reach_too_many_objects_are_hashed_by_type(monkeypatch):
         return nodes
 
     with pytest.raises(SetTooLargeError):
-        short = type("Short", (CanonicalHasher,), {"other": lambda self, value: self.is_met(value)})
+        short = type("Short", (CanonicalHasher,), {"other": lambda self, value: self.hash_if_visited(value)})
         short().walk({*map(Thing, range(200))})
     assert fingerprint_of(net(30, "x")) == fingerprint_of(net(30, "x"))
     assert fingerprint_of(net(30, "x")) != fingerprint_of(net(30, "y")), "what is not in the sets counts still"

@@ -4,7 +4,7 @@ from mrcore.executors.job_events import Consumed
 from mrcore.executors.local.executor import JobFiles, LocalExecutor
 from mrcore.executors.local.job import LocalJob
 from mrcore.plan.options import RetryPolicy
-from mrcore.testing.executor_work import Notes, Work
+from mrcore.testing.executor_work import EventRecorder, Work
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire.cluster_fields import RunningAttempt
 
@@ -12,7 +12,7 @@ from mrcore.wire.cluster_fields import RunningAttempt
 def test_a_heartbeat_after_the_end_of_its_attempt_takes_back_no_progress(tmp_path, monkeypatch):
     """A worker's second thread may have written it before the attempt began."""
     work = Work(tmp_path)
-    notes = Notes()
+    notes = EventRecorder()
     on_message = LocalJob.on_message
     ended = []
     late = []

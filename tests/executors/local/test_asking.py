@@ -49,6 +49,6 @@ def test_the_driver_samples_splitters_itself_if_no_worker_does(path, monkeypatch
     grouping = Grouping(COLUMNS, ("k",), (RowAggregate("n", "count"),))
     wanted = RowKeys(((bytes(path), path.stat().st_size, False, None, ""),), 4, rows, grouping)
     expected = row_sampling.plan_row_splitters(wanted)
-    monkeypatch.setattr(asking, "_may_ask", lambda: True)
+    monkeypatch.setattr(asking, "_should_delegate", lambda: True)
     monkeypatch.setattr(asking, "QUESTION_BYTES", limit)
     assert len(expected) == 3 and asking.find_splitters(wanted) == expected

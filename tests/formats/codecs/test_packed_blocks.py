@@ -11,7 +11,7 @@ from packed_text import bgzip, frames
 
 from mrcore.engine.scan.splits import plan_equal_splits
 from mrcore.formats.codecs.decompression import Decompressor, reader_of
-from mrcore.formats.codecs.packed_blocks import APART, Entry, find_entries
+from mrcore.formats.codecs.packed_blocks import SPLIT_POINT_DISTANCE_MIN, Entry, find_entries
 from mrcore.formats.discovery.inputs import find_inputs
 
 if sys.version_info >= (3, 14):
@@ -42,7 +42,7 @@ def entries_of(path, data):
 )
 def test_decompression_can_start_at_each_entry_point(tmp_path, name, data, kind):
     entries = entries_of(tmp_path / name, data)
-    assert len(entries) > len(TEXT) // APART / 2
+    assert len(entries) > len(TEXT) // SPLIT_POINT_DISTANCE_MIN / 2
     assert (entries[0], entries[-1]) == (Entry(0, 0), Entry(len(data), len(TEXT)))
     for at in entries[:-1]:
         with open(tmp_path / name, "rb") as file:

@@ -9,7 +9,7 @@ import pytest
 from each import thinned
 
 import mrcore as mr
-from mrcore.formats.text.encodings import check_encoding, is_signed
+from mrcore.formats.text.encodings import check_encoding, is_utf8_sig
 
 FILLER = 0x3164  # EUC-KR spells syllables behind it
 LETTERS = [chr(code) for code in range(0x10000) if not 0xD800 <= code < 0xE000 and code not in (10, FILLER)]
@@ -35,7 +35,7 @@ def test_every_encoding_of_python_is_either_read_rightly_or_refused():
             assert ("the byte 0A" in str(error)) == (name in REFUSED), error
             continue
         assert name not in REFUSED | NO_TEXT
-        if is_signed(name):
+        if is_utf8_sig(name):
             continue
         data = "".join(LETTERS).encode(name, "ignore")
         assert b"\n" not in data, f"{name}: the byte 0A is in a letter"

@@ -91,7 +91,7 @@ def scan(path, kind):
 
 @pytest.fixture
 def only_native(monkeypatch):
-    monkeypatch.delattr(ParquetReader, "_read_table")
+    monkeypatch.delattr(ParquetReader, "_read_with_pyarrow")
 
 
 @pytest.mark.parametrize("seeds", [range(30), pytest.param(range(30, 400), marks=pytest.mark.soak)])

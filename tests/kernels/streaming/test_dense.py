@@ -12,7 +12,7 @@ from rows_reference import Row, grouping
 
 from mrcore.kernels.groupby.gather import GroupReader
 from mrcore.kernels.groupby.grouping import GroupTable, States
-from mrcore.kernels.streaming.dense import DenseTable, NearPanes
+from mrcore.kernels.streaming.dense import DenseTable, RecentPanes
 from mrcore.kernels.streaming.windows import Clock
 from mrcore.kernels.values.columns import BATCH
 
@@ -124,7 +124,7 @@ def test_rows_are_aggregated_into_two_adjacent_panes(events, disorder, future, h
     states = States(KINDS[:2])
     newer = DenseTable(0, states, 0, 30)
     older = DenseTable(0, states, 0, 18)
-    near = NearPanes(clock)
+    near = RecentPanes(clock)
     taken = list[int]()
     near.choose(newer, older if has_older else None, 0, 10, 20, (9, 19))
     for batch in events:

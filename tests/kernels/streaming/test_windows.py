@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from row_batches import json_batches
 
-from mrcore.kernels.streaming.windows import Clock, LateForDays, Numbers, Windows
+from mrcore.kernels.streaming.windows import Clock, LateForDays, RowNumberer, Windows
 from mrcore.kernels.values.columns import BATCH, Columns
 from mrcore.windowing import calendar_days
 from mrcore.windowing.lattice import Lattice
@@ -120,7 +120,7 @@ def test_closed_mode_gives_the_windows_that_a_late_row_missed(times, size, every
 @pytest.mark.parametrize("rows", [0, 1, BATCH - 1, BATCH, BATCH + 1])
 def test_rows_have_numbers(rows):
     found = []
-    numbers = Numbers(TYPES)
+    numbers = RowNumberer(TYPES)
     first = 7
     for columns in json_batches([(at, "a") for at in range(rows)], TYPES):
         made = numbers.run(columns, 3, first)

@@ -26,7 +26,7 @@ from mrcore.plan.nodes import (
 )
 from mrcore.plan.physical.lower import lower
 from mrcore.plan.rewrite import rewrite
-from mrcore.plan.rewrite.rules import RULES, keep_partitions, lift, prune, push_limit, share, skip_lines
+from mrcore.plan.rewrite.rules import RULES, keep_partitions, enable_combiners, prune, push_limit, share, skip_lines
 from mrcore.plan.rewrite.tiers import choose_tiers
 
 TEXT = Scan(("one",))
@@ -89,7 +89,10 @@ def test_counts_are_not_shuffled_to_be_added_up_again():
 
 
 def test_foldable_reductions_are_also_combined_in_map_tasks():
-    early = [lift(Group(TEXT, aggregate)).early for aggregate in (Counting(), mr.Sum(), mr.TopK(3), mr.Collect(), None)]
+    early = [
+        enable_combiners(Group(TEXT, aggregate)).early
+        for aggregate in (Counting(), mr.Sum(), mr.TopK(3), mr.Collect(), None)
+    ]
     assert early == [True, True, True, False, False]
 
 

@@ -10,7 +10,7 @@ import traceback
 import pytest
 from terminal_screen import Screen, resize, terminal
 
-from mrcore.runtime.progress.status_line import StatusLine, cells_of, fitting
+from mrcore.runtime.progress.status_line import StatusLine, terminal_width_of, truncate_to_width
 
 WORDS = "mrcore: map 50 % (1/2), 12 MB, 3 MB/s, 4 s left, 2 workers; reading page 17 of 1,234"
 
@@ -98,12 +98,12 @@ def test_wide_letters_and_marks_are_counted_as_they_are_shown(on, letters, colum
 
 
 def test_text_is_measured_and_truncated_in_terminal_cells():
-    assert [cells_of(text) for text in ("abc", "漢", "e\u0301", "😀", "가", "")] == [3, 2, 1, 2, 2, 0]
-    assert cells_of("❤\ufe0f") == 2
-    assert fitting("a漢b", 2) == "a"
-    assert fitting("a漢b", 3) == "a漢"
-    assert fitting("e\u0301e\u0301", 1) == "e\u0301"
-    assert fitting("abc", -1) == ""
+    assert [terminal_width_of(text) for text in ("abc", "漢", "e\u0301", "😀", "가", "")] == [3, 2, 1, 2, 2, 0]
+    assert terminal_width_of("❤\ufe0f") == 2
+    assert truncate_to_width("a漢b", 2) == "a"
+    assert truncate_to_width("a漢b", 3) == "a漢"
+    assert truncate_to_width("e\u0301e\u0301", 1) == "e\u0301"
+    assert truncate_to_width("abc", -1) == ""
 
 
 def test_unencodable_characters_are_truncated_by_the_width_of_their_escapes(on):

@@ -98,7 +98,7 @@ def test_an_error_of_the_unpacking_thread_is_raised_in_the_task(tmp_path):
 
 def test_no_piece_more_is_written_unless_a_task_waits_for_it(tmp_path, monkeypatch):
     """Slow tasks would else find the disk budget full of pieces."""
-    monkeypatch.setattr("mrcore.runtime.stages.unpacker.PATIENCE_S", 0.01)
+    monkeypatch.setattr("mrcore.runtime.stages.unpacker.STALL_TIMEOUT_S", 0.01)
     bench = Bench(tmp_path)
     with Unpacker(bench.specs, bench.folder, bench.disk, 2):
         first = bench.read(0)

@@ -254,7 +254,7 @@ def test_a_process_does_not_stay_for_a_long_retry_after(collector, monkeypatch, 
 
 
 def test_a_job_ends_while_the_collector_is_silent_and_the_exit_gives_up(collector, text, monkeypatch, capsys):
-    monkeypatch.setattr(export, "PATIENCE_S", 0.01)
+    monkeypatch.setattr(export, "EXIT_RESPONSE_TIMEOUT_S", 0.01)
     collector.may_answer.clear()
     count(text)
     export.wait_for_exports()
@@ -356,7 +356,7 @@ def certificate_for(address):
 @pytest.mark.parametrize("end", ["entry", "main"])
 def test_a_process_sends_its_last_spans_before_it_exits(collector, text, end):
     """The command leaves without Python's own end. Both get all the time that a busy machine needs."""
-    script = "from mrcore.runtime.trace import export; export.PATIENCE_S = 600\n"
+    script = "from mrcore.runtime.trace import export; export.EXIT_RESPONSE_TIMEOUT_S = 600\n"
     script += f"from mrcore.cli.{end} import {end}; {end}()"
     done = subprocess.run([sys.executable, "-P", "-c", script, "wordcount", text], capture_output=True, check=True)
     assert done.stderr == b""

@@ -57,7 +57,7 @@ def test_attempts_of_a_restarted_second_half_get_their_own_names_and_spans():
 def test_only_failed_and_last_holders_are_reported_among_many():
     times = AttemptTimes()
     wanted = Input("j-p0.0.0.0", 0, ())
-    times.miss("j-p0.0.0", ReportLost(wanted, LossReason.UNREACHABLE, "gone:1"))
+    times.record_fetch_failure("j-p0.0.0", ReportLost(wanted, LossReason.UNREACHABLE, "gone:1"))
     for number in [*range(100), 99]:
         times.get(f"j-p0.0.{number}", Fetched(wanted, b"", 10, f"host:{number}", is_hedged=number == 99))
     report = times.added_to(AttemptFailed(AttemptId("j-p0m", 0, 0, 0), 1, FailureClass.DEFECT, "", ""))

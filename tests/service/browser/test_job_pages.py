@@ -31,11 +31,11 @@ def written_job(service, monkeypatch, tasks, **about):
     """Returns the ID of a record in which four workers ran some tasks, of which the last one failed."""
     monkeypatch.setenv("XDG_STATE_HOME", service.env["XDG_STATE_HOME"])
     record = ServedRecord.claim(new_id(), {"name": "written", "verb": "run"} | about)
-    record.say("phase", name="map", step="p0", stage=0, tasks=tasks)
+    record.log_event("phase", name="map", step="p0", stage=0, tasks=tasks)
     for task in range(tasks):
         names = {"attempt": f"p0.0.{task}.0", "worker": f"w{task % 4}"}
-        record.say("start", **names)
-        record.say("end", **names, outcome="failed" if task == tasks - 1 else "committed", bytes_in=100)
+        record.log_event("start", **names)
+        record.log_event("end", **names, outcome="failed" if task == tasks - 1 else "committed", bytes_in=100)
     record.finish("succeeded")
     return record.id
 

@@ -23,7 +23,7 @@ READERS = {
 
 @pytest.fixture
 def five_partitions(monkeypatch):
-    monkeypatch.setattr(partitions, "inner_parts", lambda size, part_bytes: 5)
+    monkeypatch.setattr(partitions, "intermediate_partitions", lambda size, part_bytes: 5)
 
 
 def groups_of(folder, keys):

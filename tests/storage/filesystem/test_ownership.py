@@ -147,7 +147,7 @@ def test_a_file_system_that_shows_one_owner_for_all_files_is_trusted(path, monke
     os.chown(path, NOBODY, NOBODY)
     with pytest.raises(PermissionError):
         open_own_file(path)
-    monkeypatch.setattr(ownership, "_shown_owner", lambda folder, dir_fd: NOBODY)
+    monkeypatch.setattr(ownership, "_owner_of_new_file", lambda folder, dir_fd: NOBODY)
     os.close(open_own_file(path))
     assert sorted(os.listdir(os.path.dirname(path))) == [b"file"], "what was tried is gone"
 

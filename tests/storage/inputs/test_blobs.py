@@ -122,9 +122,9 @@ def test_blobs_that_come_at_the_same_time_have_room_together(tmp_path):
     first.write(data[0][:60])
     with pytest.raises(BudgetError):
         second.write(data[1][40:])
-    second.leave()
+    second.clean_up()
     first.finish()
-    first.leave()
+    first.clean_up()
     store.put(name_of_bytes(b"y" * 40), b"y" * 40)
     assert store.held == 100
 

@@ -17,7 +17,7 @@ from mrcore.storage.inputs.remote_files import (
     RemoteFile,
     check_remote,
     count_byte,
-    host_and_place,
+    split_host_path,
     read_at,
     read_into,
     set_reader,
@@ -84,7 +84,7 @@ def test_a_connection_that_breaks_is_replaced(port, text, monkeypatch):
 
 @pytest.mark.parametrize("wrong", [{"key": bytes(32)}, {"list": "input-2"}, {"number": 1}, {"addresses": ()}])
 def test_a_forbidden_remote_file_gives_a_clear_error(port, monkeypatch, wrong):
-    monkeypatch.setattr(remote_reader, "PATIENCE_S", 0)
+    monkeypatch.setattr(remote_reader, "RETRY_TIMEOUT_S", 0)
     with open_input(remote(port, **wrong).reference()) as fd, pytest.raises(InputError, match="does not answer"):
         read_at(fd, 10, 0)
 
@@ -106,4 +106,4 @@ def test_an_existing_local_path_takes_precedence_over_a_remote_one(tmp_path, mon
     (tmp_path / "a:/b").write_text("here")
     (tmp_path / "c:d").write_text("here")
     assert [source.path for source in find_inputs(["a:/b", "c:d"])] == [b"a:/b", b"c:d"]
-    assert host_and_place(b"a:/c") == ("a", b"/c") and host_and_place(b"./a:/c") is None
+    assert split_host_path(b"a:/c") == ("a", b"/c") and split_host_path(b"./a:/c") is None

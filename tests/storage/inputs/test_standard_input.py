@@ -37,11 +37,11 @@ def test_standard_input_is_descriptor_0_until_it_is_set_aside():
 
 @pytest.mark.usefixtures("stream")
 def test_programs_read_nothing_and_the_job_reads_all():
-    with standard_input.kept_apart():
+    with standard_input.stdin_hidden():
         assert standard_input.descriptor() > 2
         assert not os.get_inheritable(standard_input.descriptor())
         assert subprocess.run(["cat"], capture_output=True, check=True).stdout == b""
-        with standard_input.kept_apart():  # by who keeps it apart for longer
+        with standard_input.stdin_hidden():  # by who keeps it apart for longer
             pass
         assert read_all() == b"one\ntwo\n"
     assert standard_input.descriptor() == 0

@@ -21,7 +21,7 @@ from mrcore.storage.job_history.history_files import (
     is_locked,
     jobs_folder,
     prune,
-    prune_often,
+    prune_at_job_start,
     record_ids,
 )
 
@@ -73,7 +73,7 @@ class TestARecord:
 
     def test_is_its_owners_alone(self, state):
         record = begin()
-        record.say("x")
+        record.log_event("x")
         record.end("failed", "why")
         for folder, _, files in os.walk(state):
             assert stat.S_IMODE(os.stat(folder).st_mode) == 0o700
@@ -122,8 +122,8 @@ class TestARecord:
 class TestEvents:
     def test_have_the_time_since_the_job_began(self):
         record = begin()
-        record.say("phase", name="map", step=0, stage=0, tasks=2)
-        record.say("end", attempt="p0.0.0.0", event="no clash", self=1)
+        record.log_event("phase", name="map", step=0, stage=0, tasks=2)
+        record.log_event("end", attempt="p0.0.0.0", event="no clash", self=1)
         record.end("succeeded")
         first, second = read(record, "events.jsonl")
         assert 0 <= first.pop("t") <= second.pop("t") < 60e9
@@ -134,17 +134,17 @@ class TestEvents:
         record = begin()
         now = time.monotonic_ns()
         monkeypatch.setattr(history.time, "monotonic_ns", lambda: now)
-        record.say("a")
+        record.log_event("a")
         record.tick()
         assert read(record, "events.jsonl") == []
         now += history.JobRecord.buffer_age_ns
         record.tick()
         assert len(read(record, "events.jsonl")) == 1
-        record.say("b", text="x" * history.BUFFER_BYTES)
+        record.log_event("b", text="x" * history.BUFFER_BYTES)
         assert len(read(record, "events.jsonl")) == 2
-        record.say("c")
+        record.log_event("c")
         now += history.JobRecord.buffer_age_ns
-        record.say("d")
+        record.log_event("d")
         assert [event["event"] for event in read(record, "events.jsonl")] == ["a", "b", "c", "d"]
         record.end("succeeded")
 
@@ -152,7 +152,7 @@ class TestEvents:
         monkeypatch.setattr(history.JobRecord, "events_bytes_max", 1000)
         record = begin()
         for number in range(200):
-            record.say("x", number=number)
+            record.log_event("x", number=number)
         record.end("succeeded")
         events = read(record, "events.jsonl")
         assert [event["event"] for event in events[-2:]] == ["x", "left_out"]
@@ -162,8 +162,8 @@ class TestEvents:
     @each("value", ["a\udcff\n", b"\xff", 1 << 80, [b"\0", {"\udc80": (1, None)}], {1, 2}, 1.5])
     def test_of_odd_values_are_one_line_of_json(self, value):
         record = begin()
-        record.say("odd", value=value)
-        record.say("next")
+        record.log_event("odd", value=value)
+        record.log_event("next")
         record.end("succeeded")
         assert [event["event"] for event in read(record, "events.jsonl")] == ["odd", "next"]
 
@@ -188,9 +188,9 @@ class TestStatus:
 
     def test_counts_committed_tasks_of_each_phase(self):
         record = begin()
-        record.say("phase", name="map", step="p0", stage=0, tasks=3)
-        record.say("phase", name="reduce", step=0, stage=1, tasks=1)
-        record.say("phase", name="map", step=1, stage=0, tasks=2)
+        record.log_event("phase", name="map", step="p0", stage=0, tasks=3)
+        record.log_event("phase", name="reduce", step=0, stage=1, tasks=1)
+        record.log_event("phase", name="map", step=1, stage=0, tasks=2)
         for attempt, outcome in (
             ("p0.0.0.0", "committed"),
             ("p0.0.1.0", "failed"),
@@ -198,7 +198,7 @@ class TestStatus:
             ("p0.1.0.0", "committed"),
             ("p9.0.0.0", "committed"),
         ):
-            record.say("end", attempt=attempt, outcome=outcome)
+            record.log_event("end", attempt=attempt, outcome=outcome)
         record.end("failed", "no more", counters={"words": 3})
         (status,) = read(record, "status.json")
         assert status["tasks"] == {"map": [2, 5], "reduce": [1, 1]}
@@ -208,7 +208,7 @@ class TestStatus:
         record = begin()
         record.end("cancelled", "by hand")
         record.end("succeeded")
-        record.say("late")
+        record.log_event("late")
         record.progress(late=1)
         record.tick()
         assert read(record, "status.json")[0]["outcome"] == "cancelled"
@@ -270,9 +270,9 @@ class TestNoPlaceForARecord:
     def test_a_disk_that_fills_up_costs_the_events_and_not_the_job(self, small_disk, monkeypatch):
         monkeypatch.setenv("XDG_STATE_HOME", str(small_disk))
         record = begin()
-        record.say("a")
+        record.log_event("a")
         for _ in range(100):
-            record.say("b", text="x" * 70_000)
+            record.log_event("b", text="x" * 70_000)
         record.progress(read=1)
         record.tick()
         assert not record.cancel_wanted()
@@ -291,9 +291,9 @@ class TestNoPlaceForARecord:
             raise OSError(errno.ENOSPC, "No space left on device")
 
         monkeypatch.setattr(history.os, "write", full)
-        record.say("a", text="x" * history.BUFFER_BYTES)
+        record.log_event("a", text="x" * history.BUFFER_BYTES)
         monkeypatch.undo()
-        record.say("b")
+        record.log_event("b")
         record.end("succeeded")
         with open(os.path.join(record.folder, b"events.jsonl"), "rb") as file:
             assert len(file.read()) == 5, "behind a torn line nothing more"
@@ -302,7 +302,7 @@ class TestNoPlaceForARecord:
     def test_a_folder_that_is_removed_meanwhile(self):
         record = begin()
         shutil.rmtree(record.folder)
-        record.say("a")
+        record.log_event("a")
         record.progress(a=1)
         record.tick()
         assert not record.cancel_wanted()
@@ -341,13 +341,13 @@ class TestPruning:
     def test_measures_once_a_minute(self, state, monkeypatch):
         names = ended(2)
         monkeypatch.setattr(history_files, "BYTES_MAX", 0)
-        prune_often(jobs_folder())
+        prune_at_job_start(jobs_folder())
         assert record_ids(jobs_folder()) == names
         for age in (-1, 1):  # a clock that was set back does not stop it
             names = ended(2)
             when = time.time() + age * (history_files.MEASURE_INTERVAL_S + 1)
             os.utime(state / ".pruned", (when, when))
-            prune_often(jobs_folder())
+            prune_at_job_start(jobs_folder())
             assert record_ids(jobs_folder()) == []
 
     def test_follows_no_link(self, state, tmp_path):

@@ -38,8 +38,8 @@ def test_a_job_is_running_until_it_says_how_it_ended(record):
     assert job.state == "running"
     assert job.about["verb"] == "wordcount"
     assert job.summary().what == "wordcount"
-    record.say("phase", name="map", step=0, stage=0, tasks=4)
-    record.say("end", attempt="p0.0.3.0", outcome="committed")
+    record.log_event("phase", name="map", step=0, stage=0, tasks=4)
+    record.log_event("end", attempt="p0.0.3.0", outcome="committed")
     record.end("interrupted", "Ctrl-C")
     assert job.state == "interrupted"
     summary = job.summary()
@@ -63,8 +63,8 @@ def test_a_job_whose_process_was_killed_has_crashed():
         import time
         from mrcore.storage.job_history.history import JobRecord
         record = JobRecord.begin({})
-        record.say("start", attempt="p0.0.0.0", worker="w0", text="x" * 70_000)
-        record.say("never written")
+        record.log_event("start", attempt="p0.0.0.0", worker="w0", text="x" * 70_000)
+        record.log_event("never written")
         record.progress(read=5)
         record.tick()
         print(record.id, flush=True)

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from mrcore.storage.outputs.marked_folder import find_mark, is_in, mark_folder, move_into
+from mrcore.storage.outputs.marked_folder import find_mark, has_output, mark_folder, move_into
 from mrcore.storage.outputs.part_list import FolderPart, encode_list, part_name
 
 ELSEWHERE = "/dev/shm"
@@ -35,9 +35,9 @@ def test_an_output_moves_with_its_parts(tmp_path, output):
     names = {os.fsencode(name) for name in os.listdir(tmp_path)} - {folder.mark, b"worker"}
     assert names == {b"p0.0.1.2", b"p0.0.1.2.part-0"}
     assert {os.stat(os.path.join(folder.path, name)).st_mode & 0o777 for name in names} == {0o640}
-    assert is_in(folder.path, b"p0.0.1.2", size) and not is_in(folder.path, b"p0.0.1.2", size + 1)
+    assert has_output(folder.path, b"p0.0.1.2", size) and not has_output(folder.path, b"p0.0.1.2", size + 1)
     os.truncate(part_name(os.path.join(folder.path, b"p0.0.1.2"), 0), 3)
-    assert not is_in(folder.path, b"p0.0.1.2", size)
+    assert not has_output(folder.path, b"p0.0.1.2", size)
 
 
 def test_an_output_stays_if_another_folder_has_the_name_or_something_is_in_the_way(tmp_path, output):

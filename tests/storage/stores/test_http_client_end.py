@@ -14,7 +14,7 @@ def test_a_client_in_a_cycle_closes_its_connections():
         connection = http.client.HTTPConnection(host, port)
         connection.connect()  # before the client exists, so that a collection would finalize the socket first
         client = HttpClient({"read_timeout": 60, "timeout": 60, "connect_timeout": 60}, host)
-        client.keep(("http", host, port), connection)
+        client.return_to_pool(("http", host, port), connection)
         client.cycle = client
         with warnings.catch_warnings(record=True) as caught:
             warnings.simplefilter("always")

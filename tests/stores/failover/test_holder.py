@@ -16,7 +16,7 @@ from mrcore.errors import CorruptionError
 from mrcore.storage.stores import access, lease
 from mrcore.streaming.failover import holder as holders
 from mrcore.streaming.failover.entries import Contents, Entry, Letters, StoredFile, encode_entry, entry_name
-from mrcore.streaming.failover.holder import Holder, WaitEndedError
+from mrcore.streaming.failover.holder import StateHolder, WaitEndedError
 from mrcore.streaming.failover.looking import read_contents
 
 
@@ -26,11 +26,11 @@ def holding(bucket, monkeypatch, tmp_path):
     monkeypatch.setenv("TMPDIR", os.fspath(tmp_path))
     monkeypatch.setattr(lease, "PERMANENT_RENEW_S", 0.05)
     monkeypatch.setattr(lease, "PERMANENT_EXPIRY_S", 600)
-    monkeypatch.setattr(holders, "LOOK_S", 0.01)
+    monkeypatch.setattr(holders, "LEASE_POLL_S", 0.01)
     with contextlib.ExitStack() as stack:
 
         def make(*, takes_over=True):
-            holder = stack.enter_context(Holder(f"{bucket.url}/", Outages(), threading.Event()))
+            holder = stack.enter_context(StateHolder(f"{bucket.url}/", Outages(), threading.Event()))
             if takes_over:
                 holder.wait_for_lease(is_standby=False)
                 holder.take_over()

@@ -21,7 +21,7 @@ def read_times(commit_us_of, *, input_waits=True, may_grow=True, epochs=20):
         backlog.note_cut(now_us, input_waits=input_waits)
         now_us += commit_us_of(held[-1])
         backlog.note_reading(now_us)
-        held.append(backlog.rest_us(now_us))
+        held.append(backlog.remaining_us(now_us))
     return held[1:]
 
 

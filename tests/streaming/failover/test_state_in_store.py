@@ -32,7 +32,7 @@ def objects(tmp_path, monkeypatch):
     monkeypatch.setenv(STORES_VARIABLE, "")
     monkeypatch.setattr(lease, "PERMANENT_RENEW_S", 0.05)
     monkeypatch.setattr(lease, "PERMANENT_EXPIRY_S", 600)
-    monkeypatch.setattr(holder, "LOOK_S", 0.01)
+    monkeypatch.setattr(holder, "LEASE_POLL_S", 0.01)
     mr.register_store("mine", FolderStore)
     mr.configure_store("mine://", options={"top": os.fspath(tmp_path / "store")})
     access.refresh()
@@ -63,7 +63,7 @@ def crash(stream, monkeypatch):
         raise mr.MrcoreError("crashed")
 
     with monkeypatch.context() as patch, pytest.raises(mr.MrcoreError, match="crashed"):
-        patch.setattr(store_folder.StoreFolder, "look_after", fail)
+        patch.setattr(store_folder.StoreFolder, "poll_background_work", fail)
         stream.wait()
 
 

@@ -144,7 +144,7 @@ def test_a_stream_of_all_operators_survives_kills(tmp_path, monkeypatch, kills):
         pid = killed_streams.start(tmp_path, workers=workers, ends=ends, snapshot=draw.choice(["1ms", "50ms", "1h"]))
         try:
             grow_until_published(inputs, draw, 0.3 / kills, pid)
-            if draw.random() < 0.3 and (below := process_tree.below(pid)):
+            if draw.random() < 0.3 and (below := process_tree.live_descendants(pid)):
                 kill(draw.choice(below))
                 grow_until_published(inputs, draw, 0.3 / kills, pid)
             inputs.grow(draw, 0.5 / kills)

@@ -8,7 +8,7 @@ from played_operators import AGGREGATES, COLUMNS, WINDOWS, Played, both_played, 
 
 import mrcore as mr
 from mrcore.streaming.state.kept_groups import KeptGroups
-from mrcore.streaming.state.sorted_runs import RunsWithin
+from mrcore.streaming.state.sorted_runs import SpillableRuns
 from mrcore.windowing.times import TIME_MAX
 
 SEEDS = 12  # of stories for each program
@@ -55,9 +55,9 @@ def test_a_session_lists_the_sessions_it_replaces_in_order(tmp_path):
 
 @pytest.mark.parametrize("windows", WINDOWS)
 def test_state_beyond_the_memory_is_spilled_and_leaves_no_files(tmp_path, monkeypatch, windows):
-    in_memory = RunsWithin.__init__
+    in_memory = SpillableRuns.__init__
     kept = KeptGroups.__init__
-    monkeypatch.setattr(RunsWithin, "__init__", lambda runs, _, path: in_memory(runs, 0, path))
+    monkeypatch.setattr(SpillableRuns, "__init__", lambda runs, _, path: in_memory(runs, 0, path))
     monkeypatch.setattr(KeptGroups, "__init__", lambda groups, states, _, path: kept(groups, states, 0, path))
     sink = program(windows, "lists", "9ms").write_jsonl(tmp_path / "out", run=False)
     for seed in range(SEEDS // 3):

@@ -8,8 +8,8 @@ import pytest
 import mrcore as mr
 from mrcore import col
 from mrcore.plan.explain import show_chain
-from mrcore.streaming.planner.begun_expressions import with_begun_expressions, with_begun_periods
-from mrcore.streaming.planner.view_forms import steps_of
+from mrcore.streaming.planner.begun_expressions import with_legacy_expressions, with_legacy_periods
+from mrcore.streaming.planner.view_forms import steps_digest
 
 HERE = mr.Inline()
 DAYS = col("b") - col("a")
@@ -54,7 +54,7 @@ def test_a_resumed_stream_keeps_its_original_expressions_and_results(name):
     make, steps, value = PROGRAMS[name]
     Path("a.csv").write_text("a,b,s,t,n\n2026-01-01,2026-01-03,2026-01-03 08:00:00,2026-01-03 11:00:00,300\n")
     rows = make(mr.read_csv("a.csv", types={"a": "date", "b": "date", "s": "timestamp", "t": "timestamp"}))
-    begun = with_begun_expressions(rows.collect(run=False).end, steps).input
+    begun = with_legacy_expressions(rows.collect(run=False).end, steps).input
     assert show_chain(begun, is_whole=True) == f"read_csv('a.csv').{steps}"
     assert mr.Dataset(begun).collect(HERE)[0]["x"] == value
 
@@ -86,9 +86,9 @@ def test_periods_have_the_steps_of_0_11_0():
     times = "dt.in_zone(t, 'Asia/Tokyo')"
     latest = "dt.to_utc(dt.offset_by(dt.to_local(t, 'Asia/Tokyo'), '1d'), 'Asia/Tokyo', 'latest', 'raise')"
     earliest = latest.replace("latest", "earliest")
-    begun = with_begun_periods(rows.plan)
+    begun = with_legacy_periods(rows.plan)
     assert show_chain(begun, is_whole=True) == (
         f"read_csv('a.csv').select(a=dt.offset_by(t, '2d'), b=dt.offset_by({times}, '1d12h'), "
         f"c=dt.in_zone(choose(({times} < {latest}), {earliest}, {latest}), 'Asia/Tokyo'))"
     )
-    assert steps_of(begun) == steps_of(rows.plan)  # or the batch part of its view could not be rebuilt
+    assert steps_digest(begun) == steps_digest(rows.plan)  # or the batch part of its view could not be rebuilt

@@ -21,7 +21,7 @@ def spent(**ns):
 def test_a_stage_that_has_not_ended_counts_too(monkeypatch):
     monkeypatch.setattr(stopwatch, "perf_counter_ns", itertools.count(0, 5).__next__)
     watch = Stopwatch(SOURCE)
-    watch.turn(IDLE)
+    watch.switch_to(IDLE)
     assert watch.read().ns == spent(source=5, idle=5).ns
 
 
@@ -41,9 +41,9 @@ def test_the_rates_of_operators_are_steady_however_long_epochs_are_and_fall_to_z
     rates = []
     for second in range(1, 201):
         for worker in range(2) if second <= 180 else ():
-            meter.hear(worker, spent())
+            meter.add_worker_time(worker, spent())
             if second % epoch_s == 0:
-                meter.hear_operators(worker, [OperatorCounts("join", 10 * epoch_s, epoch_s, None)])
+                meter.add_operator_counts(worker, [OperatorCounts("join", 10 * epoch_s, epoch_s, None)])
         rates.append(meter.operator_rates(meter.totals(0)).get("join"))
         meter.sample(0, None)
     assert set(rates[60:180]) == {(20, 2)}

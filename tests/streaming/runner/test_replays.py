@@ -10,7 +10,7 @@ import pytest
 from killed_streams import clicks, lines_of, make_inputs, start
 
 import mrcore as mr
-from mrcore.connectors.files.followed import Followed
+from mrcore.connectors.files.followed import FileFollower
 
 
 def end(pid):
@@ -19,7 +19,7 @@ def end(pid):
 
 @pytest.mark.slow
 def test_a_replay_handles_a_file_that_was_complete_before_a_crash_and_grew_again(tmp_path, monkeypatch):
-    monkeypatch.setattr(Followed.__init__, "__defaults__", (0.05, 0.05))  # so long nobody writes to a complete file
+    monkeypatch.setattr(FileFollower.__init__, "__defaults__", (0.05, 0.05))  # so long nobody writes to a complete file
     (tmp_path / "in").mkdir()
     write(tmp_path, 0)
     rows = mr.read_csv(tmp_path / "in", types={"ts": int, "user": str}, follow=True).with_time("ts", unit="s")

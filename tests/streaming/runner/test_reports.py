@@ -10,9 +10,9 @@ from mrcore.streaming.runner.reports import Reports
 def test_a_counter_is_reported_at_once_then_once_a_minute_and_at_the_end(capsys):
     reports = Reports({"rows_untimed": 4})
     for now_s, late in enumerate([0, 1, *[5] * 200]):
-        reports.tell_new({"rows_late": late, "rows_untimed": 4, "rows_repeated": now_s}, now_s)
+        reports.report_increases({"rows_late": late, "rows_untimed": 4, "rows_repeated": now_s}, now_s)
         assert now_s != 60 or capsys.readouterr().err.count("too late for their windows: 1 so far: with_time(") == 1
-    reports.tell_totals({"rows_late": 6, "rows_untimed": 4})
+    reports.report_totals({"rows_late": 6, "rows_untimed": 4})
     again, late, untimed = capsys.readouterr().err.splitlines()
     assert "windows: 4 more, 5 so far: with_time(" in again and late.endswith("windows: 6 in all")
     assert "not a time: 4 in all: with_time(..., format=)" in untimed

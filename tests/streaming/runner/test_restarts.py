@@ -9,7 +9,7 @@ from killed_streams import lines_of
 from watched_streams import crash, until
 
 import mrcore as mr
-from mrcore.streaming.runner.state_folder import read_begun
+from mrcore.streaming.runner.state_folder import read_stored_identity
 
 
 def write(path, *ids):
@@ -192,7 +192,7 @@ def test_a_version_3_state_resumes_as_version_8(folder):
     program = folder / "state" / "program.json"
     found = json.loads(program.read_text())
     old = {name: found[name] for name in ("id", "format", "inputs", "output", "steps")}
-    source, sink = read_begun(bytes(folder / "state")).program.operators
+    source, sink = read_stored_identity(bytes(folder / "state")).program.operators
     read = msgspec.structs.replace(source.rows, steps=sink.inputs[0].steps)
     old["program"] = {"type": "rows", "source": read, "output": sink.output}
     program.write_bytes(msgspec.json.encode(old | {"version": 3}))

@@ -53,7 +53,7 @@ def test_only_the_same_user_gets_an_answer(stream, tmp_path, monkeypatch):
 
 
 def test_a_silent_client_does_not_block_others_for_long(stream, tmp_path, monkeypatch):
-    monkeypatch.setattr(control, "PATIENCE_S", 0.05)
+    monkeypatch.setattr(control, "CLIENT_TIMEOUT_S", 0.05)
     with connect(os.fsencode(tmp_path / STATE)):
         assert control.ask_status(os.fsencode(tmp_path / STATE)) is not None
 
@@ -84,7 +84,7 @@ def test_a_stream_runs_even_if_it_cannot_listen(tmp_path, monkeypatch):
         raise OSError(errno.EPERM, "no sockets here")
 
     monkeypatch.setattr(control, "listen", refuse)
-    monkeypatch.setattr(control, "ANSWER_S", 0.0)
+    monkeypatch.setattr(control, "RESPONSE_TIMEOUT_S", 0.0)
     (tmp_path / "in.csv").write_text("s,user\n1,ann\n")
     rows = mr.read_csv(tmp_path / "in.csv", follow=True).with_time("s", unit="s").window(mr.Tumbling("10s"))
     handle = mr.submit([rows.agg(n=mr.count()).write_csv(tmp_path / "out", run=False)], state=tmp_path / STATE)

@@ -334,7 +334,7 @@ def test_a_stream_reads_more_files_than_may_be_open_at_once(tmp_path, workers):
 
 
 def test_a_worker_death_after_the_last_epoch_is_harmless(tmp_path, monkeypatch):
-    hear = WorkerProcesses.hear
+    hear = WorkerProcesses.poll_events
     sealed = []
 
     def hear_of_a_death(workers):
@@ -342,7 +342,7 @@ def test_a_worker_death_after_the_last_epoch_is_harmless(tmp_path, monkeypatch):
         sealed.extend([one for one in events if isinstance(one, Sealed)])
         return [*events, Lost(1)] if len(sealed) == 2 else events
 
-    monkeypatch.setattr(WorkerProcesses, "hear", hear_of_a_death)
+    monkeypatch.setattr(WorkerProcesses, "poll_events", hear_of_a_death)
     make_inputs(tmp_path, 100)
     sink = clicks(tmp_path, follow=True).write_csv(tmp_path / "out", run=False)
     mr.submit([sink], state=tmp_path / "state", executor=mr.Local(workers=2), snapshot="1h").stop()

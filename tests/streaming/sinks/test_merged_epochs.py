@@ -17,7 +17,7 @@ from mrcore.formats.discovery.inputs import check_unchanged, find_inputs
 from mrcore.storage.inputs.mapped import open_bytes
 from mrcore.streaming.program import Output
 from mrcore.streaming.sinks import merged_epochs
-from mrcore.streaming.sinks.merged_epochs import EpochMerger, choose
+from mrcore.streaming.sinks.merged_epochs import EpochMerger, choose_merge_range
 
 COMPACT = {"compact": "1MiB"}
 TYPES = {"user": str, "window_start": "timestamp", "window_end": "timestamp"}
@@ -83,7 +83,7 @@ def check(folder):
     assert rows_in(folder / "out") == {key(row): row for row in wanted} != {}
 
 
-STEPS = ["_write", "_show", "_list", "_put_away"]
+STEPS = ["_write", "_rename_merged", "_write_current", "_retire"]
 
 
 @pytest.mark.slow
@@ -199,7 +199,7 @@ def test_a_merge_that_is_given_up_leaves_nothing(tmp_path):
     merger = merger_of(tmp_path, lambda: merger._is_over.set() or 11)  # just before it begins to write
     merger.begin()
     merger.finish()
-    merger.leave()
+    merger.close()
     assert len(list(tmp_path.iterdir())) == 12, "the epochs, and the list"
 
 
@@ -207,7 +207,7 @@ def test_epochs_that_may_be_replayed_are_not_merged(tmp_path):
     merger = merger_of(tmp_path, lambda: 7)
     merger.begin()
     merger.finish()
-    merger.leave()
+    merger.close()
     left = [f"epoch-{epoch:012}" for epoch in range(8, 12)]
     assert sorted(path.name for path in tmp_path.glob("epoch-*")) == ["epoch-000000000001-000000000007", *left]
     merged = tmp_path / "epoch-000000000001-000000000007" / "part-00000.csv"
@@ -221,7 +221,7 @@ def test_merging_bounds_the_number_of_folders(monkeypatch):
     most = 0
     for epoch in range(20_000):
         sizes.append(1 + epoch * 7919 % 100)
-        while (found := choose(sizes, 50_000)) is not None:
+        while (found := choose_merge_range(sizes, 50_000)) is not None:
             merged = sum(sizes[slice(*found)])
             assert merged <= 50_000
             sizes[slice(*found)] = [merged]
@@ -230,8 +230,8 @@ def test_merging_bounds_the_number_of_folders(monkeypatch):
     total = sum(sizes)
     assert most < 2 * total / 50_000 + 5 * 32
     assert copied < 8 * total
-    assert choose([60_000, 10, 60_000], 50_000) is None
-    assert choose([20_000, 20_000, 20_000], 50_000) == (1, 3)
+    assert choose_merge_range([60_000, 10, 60_000], 50_000) is None
+    assert choose_merge_range([20_000, 20_000, 20_000], 50_000) == (1, 3)
 
 
 def test_invalid_uses_of_the_compact_option_are_refused(tmp_path):

@@ -21,6 +21,6 @@ def test_an_epoch_that_a_killed_run_has_shown_becomes_durable(tmp_path, monkeypa
         with open(part, "wb") as file:
             file.write(b"a row\n")
         folder.publish(1, [Output("epoch-1/part-0", 1, 6, file_check(part))], 0)
-        folder.leave()
+        folder.close()
     folder.sync()
     assert {os.path.join(out, b"epoch-1", b"part-0"), os.path.join(out, b"epoch-1"), out} <= {*synced}

@@ -17,7 +17,7 @@ from mrcore.streaming.epochs.events import Close, Restore, UseTables
 from mrcore.streaming.planner.stream_code import plan_stream
 from mrcore.streaming.sinks.part_merge import merge_lazily, merge_parts
 from mrcore.streaming.worker.bad_rows import BadRows
-from mrcore.streaming.worker.exchange import Exchange, Laid, merges_of, open_files
+from mrcore.streaming.worker.exchange import Exchange, ExchangeWritten, merges_of, open_files
 from mrcore.streaming.worker.worker import Settings, StreamWorker
 from mrcore.testing.driven_graph import _tables_of
 from mrcore.windowing.times import TIME_MAX, TIME_MIN
@@ -96,7 +96,7 @@ def staged_epochs(code, folder, layout, rows):
             watermarks.append(entry.watermark)
         watermark = TIME_MAX if epoch == EPOCHS - 1 else min(watermarks)
         answers = [worker.handle(Close(0, epoch + 1, watermark, (), True, layout.parts)) for worker in workers]
-        while isinstance(answers[0], Laid):
+        while isinstance(answers[0], ExchangeWritten):
             answers = list(map(StreamWorker.handle, workers, merges_of(answers, len(workers))))
         yield sorted([output for answer in answers for output in answer.outputs], key=lambda output: output.name)
     for file in files:

@@ -14,7 +14,7 @@ from each import thinned
 from mrcore.kernels.formats.csv import CsvReader
 from mrcore.kernels.groupby.gather import GroupReader
 from mrcore.kernels.groupby.grouping import States
-from mrcore.kernels.streaming.windows import Clock, Places
+from mrcore.kernels.streaming.windows import Clock, PaneAssigner
 from mrcore.kernels.values.columns import Columns
 from mrcore.streaming.state import pane_parts
 from mrcore.streaming.state.pane_tables import PaneTables
@@ -62,7 +62,7 @@ def test_window_groups_stay_correct_through_snapshots_merges_and_spills(
     lattice = Lattice(size, 10)
     states = States(SUMS if kind == "sums" else STATES)
     clock = Clock(TYPES, 0, disorder=1000)
-    places = Places((*TYPES, "int", "int"), (4, 5), range(4), size, 10, 0, lattice.pane_size)
+    places = PaneAssigner((*TYPES, "int", "int"), (4, 5), range(4), size, 10, 0, lattice.pane_size)
     panes = PaneTables([1], states, lattice, memory, is_counted=True)
     near = panes.near(clock)
     reader = GroupReader(["int"] * 3, states, SUM_RESULTS if kind == "sums" else RESULTS)
@@ -118,7 +118,7 @@ def test_a_snapshot_names_all_that_it_needs(tmp_path: Path, monkeypatch: pytest.
     draw = random.Random(kind)
     lattice = Lattice(20, 10)
     states = States(SUMS if kind == "sums" else STATES)
-    places = Places((*TYPES, "int", "int"), (4, 5), range(4), 20, 10, 0, lattice.pane_size)
+    places = PaneAssigner((*TYPES, "int", "int"), (4, 5), range(4), 20, 10, 0, lattice.pane_size)
     clock = Clock(TYPES, 0, disorder=1000)
     panes = PaneTables([1], states, lattice, 1 << 22, is_counted=True)
     for number in range(20):

@@ -70,13 +70,13 @@ def test_known_keys_are_left_out_although_they_do_not_fit(tmp_path):
         list(totals.add(reference.encode_records(pairs[at : at + 100])))
     new = [(b"%08d!" % number, 1) for number in range(0, 3000, 7)]
     changes = reference.encode_records(sorted(pairs + new))
-    assert reference.decode_records(totals.leave_out_known(changes)) == new
+    assert reference.decode_records(totals.filter_new_keys(changes)) == new
 
 
 @pytest.mark.parametrize("memory", [1 << 18, 1 << 24], ids=["disk", "memory"])
 def test_a_snapshot_has_the_totals_of_its_beginning(tmp_path, memory, monkeypatch):
     """However many slices are written before totals change again."""
-    monkeypatch.setattr("mrcore.streaming.state.running_totals.COPIED", 500)
+    monkeypatch.setattr("mrcore.streaming.state.running_totals.TOTALS_PER_SLICE", 500)
     for count in (1, 3, 8, 20, 50):
         folder = tmp_path / str(count)
         folder.mkdir()

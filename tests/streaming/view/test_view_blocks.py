@@ -10,7 +10,7 @@ from mrcore.formats.row_form import Column
 from mrcore.kernels.values.columns import encode_key
 from mrcore.storage.epochs.epoch_records import Output
 from mrcore.streaming.program import Output as Files
-from mrcore.streaming.sinks.epoch_sinks import SinkPlace
+from mrcore.streaming.sinks.epoch_sinks import EpochSinkContext
 from mrcore.streaming.view import view_blocks, view_on_disk, view_packing
 from mrcore.streaming.view.view import ViewEnd, ViewRequest
 from mrcore.streaming.view.view_on_disk import BlockStore, StoredBlock
@@ -113,8 +113,8 @@ def test_single_rows_of_windows_go_to_disk(tmp_path, monkeypatch, seed):
     """Sessions of any size, in any order, some late, and in a memory for about 20 single rows."""
     monkeypatch.setattr(view_on_disk, "STORED_BYTES", 0)
     for module in (view_blocks, view_packing):
-        monkeypatch.setattr(module, "ROWS_LEAST", 6)
-        monkeypatch.setattr(module, "ROWS_ENOUGH", 9)
+        monkeypatch.setattr(module, "BLOCK_ROWS_MIN", 6)
+        monkeypatch.setattr(module, "BLOCK_ROWS_TARGET", 9)
     rng = random.Random(seed)
     text = row_text(FORM)
 
@@ -173,7 +173,7 @@ def test_small_windows_are_in_one_block_and_large_ones_in_several():
     found = [(len(block), block.least_end // SECOND, block.end // SECOND) for block in blocks]
     assert found[0][1:] == (2, 4) and {one[1:] for one in found[1:-2]} == {(4, 4)}
     assert found[-2:] == [(302, 5, 6), (1, 7, 7)]
-    assert max(found)[0] < 2 * view_blocks.ROWS_ENOUGH
+    assert max(found)[0] < 2 * view_blocks.BLOCK_ROWS_TARGET
     assert b"".join([block.text for block in blocks]) == text
 
 
@@ -192,7 +192,9 @@ def test_snapshot_files_are_removed_with_their_windows(tmp_path):
     end = ViewEnd("clicks", FORM.key, 3 * SECOND)
     files = Files(FORM.columns, "csv", encode_row(NAMES))
     runs = bytes(tmp_path / "runs")
-    place = SinkPlace("id", 0, bytes(tmp_path), runs, (), 0, 0, files, 1 << 20, "none", lambda: 0, lambda work: work())
+    place = EpochSinkContext(
+        "id", 0, bytes(tmp_path), runs, (), 0, 0, files, 1 << 20, "none", lambda: 0, lambda work: work()
+    )
     sink = end.open(place)
     names = ()
     for epoch in range(1, 40):
@@ -200,7 +202,7 @@ def test_snapshot_files_are_removed_with_their_windows(tmp_path):
         (tmp_path / "staged-0" / name).parent.mkdir()
         (tmp_path / "staged-0" / name).write_bytes(encode_row(NAMES) + text_of(epoch, "abc", 1))
         sink.publish(epoch, [Output(name, 3, 0, "")], (epoch + 1) * SECOND - 1)
-        names = sink.keep(epoch)
+        names = sink.save_checkpoint(epoch)
     assert len(names) <= 5
     again = end.open(place._replace(kept=names, epoch=39, published=39))
     request = ViewRequest(limit=99)

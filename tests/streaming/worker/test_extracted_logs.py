@@ -12,7 +12,7 @@ import mrcore as mr
 from mrcore.engine.regex import syntax
 from mrcore.plan.rewrite import line_tables
 from mrcore.streaming.program import Aggregate, Functions, Program, PythonAggregate
-from mrcore.streaming.runner.state_folder import read_begun
+from mrcore.streaming.runner.state_folder import read_stored_identity
 
 LINE = r"^(?P<user>\w+) \[(?P<time>[^]]+)\] (?P<path>\S+)"
 
@@ -44,7 +44,7 @@ def run_in_two(tmp_path: Path, log: Path, make: Any, between: Any = lambda: None
     between()
     append(log, 45, 90)
     mr.submit([make(follow=True).write_jsonl(tmp_path / "out", run=False)], state=tmp_path / "state").drain()
-    return read_begun(bytes(tmp_path / "state")).program
+    return read_stored_identity(bytes(tmp_path / "state")).program
 
 
 def kinds_in(program: Program) -> list[type]:

@@ -9,7 +9,7 @@ import pytest
 from killed_streams import clicks, lines_of, make_inputs, start, stop_on_the_way
 
 import mrcore as mr
-from mrcore.connectors.files.packed_file import Decompressors
+from mrcore.connectors.files.packed_file import DecompressorPool
 from tests.formats.codecs.test_compressed import MAKERS
 
 SCHEMA = {"ts": int, "user": str}
@@ -44,7 +44,7 @@ def stream(folder, workers=0):
 def test_a_stream_reads_a_folder_of_compressed_files(folder, monkeypatch, kind):
     """There is memory for one decompressor alone, so files are begun again when it is their turn."""
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 2048)
-    monkeypatch.setattr(Decompressors.__init__, "__defaults__", (1,))
+    monkeypatch.setattr(DecompressorPool.__init__, "__defaults__", (1,))
     for partition in range(3):
         text = text_of(partition)
         put(folder, f"{partition}.csv", text[:5001], text[5001:], "", kind=kind)

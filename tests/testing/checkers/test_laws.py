@@ -7,7 +7,7 @@ import pytest
 from mrcore.scheduler.records import AttemptCommitted, JobEnded, OutputLost
 from mrcore.testing.checkers.committed_once import CommittedOnce
 from mrcore.testing.checkers.law import BrokenLawError
-from mrcore.testing.checkers.room import Room
+from mrcore.testing.checkers.room import WithinSlotLimit
 from mrcore.testing.checkers.same_output import SameOutput
 
 
@@ -61,7 +61,7 @@ def test_outputs_must_match_the_oracle(found, holds):
 
 def test_room_is_counted_when_an_attempt_starts():
     process = SimpleNamespace(name="w", runs=[1, 2], plan=SimpleNamespace(slots=2))
-    Room().on_attempt_started(process, None)
+    WithinSlotLimit().on_attempt_started(process, None)
     process.runs.append(3)
     with pytest.raises(BrokenLawError, match="3 attempts, but has only 2 slots"):
-        Room().on_attempt_started(process, None)
+        WithinSlotLimit().on_attempt_started(process, None)

@@ -17,14 +17,14 @@ from mrcore.scheduler import actions
 from mrcore.scheduler.records import AttemptCommitted, JobAdmitted, LifeBegan
 from mrcore.testing.checkers.ends_in_time import EndsInTime
 from mrcore.testing.stories.scenario import draw_scenario
-from mrcore.testing.stories.story import Witness, play
+from mrcore.testing.stories.story import SimulationObserver, play
 from mrcore.testing.world.faults import CALM
 from mrcore.testing.world.trace import Trace
 
 SEEDS = range(20)
 
 
-class Listener(Witness):
+class Listener(SimulationObserver):
     """Remembers what it hears."""
 
     def __init__(self) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from mrcore.scheduler.spec import StageSpec
-from mrcore.testing.stories.computation import OUTPUT_BYTES, SPEC, compute, encode_spec, expect, task_specs
+from mrcore.testing.stories.computation import OUTPUT_BYTES, SPEC, compute, encode_spec, expected_results, task_specs
 
 STAGES = (StageSpec(3), StageSpec(2), StageSpec(4, (0, 1)), StageSpec(1, (2,)))
 TASKS = task_specs(7, STAGES, {(0, 1): (2, 5)})
@@ -18,7 +18,7 @@ def test_a_task_comes_back_from_its_specification():
 
 
 def test_the_oracle_knows_each_output_and_the_sums_of_counters():
-    outputs, counters = expect(TASKS)
+    outputs, counters = expected_results(TASKS)
     assert len(set(outputs.values())) == 10 and {len(output) for output in outputs.values()} == {OUTPUT_BYTES}
     assert counters["tasks"] == 10 and counters["skipped"] == 2 and counters["inputs"] == 4 * 5 + 4
     assert counters["records"] == sum(spec.records for spec in TASKS[0] + TASKS[1]) - 2
@@ -30,7 +30,7 @@ def test_only_the_last_stage_is_final():
 
 @pytest.mark.parametrize("change", ["another output", "two exchanged", "a record more"])
 def test_every_computation_fault_changes_the_output(change):
-    outputs, _ = expect(TASKS)
+    outputs, _ = expected_results(TASKS)
     right = compute(TASKS[2][1], outputs, ())
     skip = ()
     if change == "another output":
@@ -43,7 +43,7 @@ def test_every_computation_fault_changes_the_output(change):
 
 
 def test_a_missing_input_is_not_ignored():
-    outputs, _ = expect(TASKS)
+    outputs, _ = expected_results(TASKS)
     del outputs[1, 1]
     with pytest.raises(KeyError):
         compute(TASKS[2][0], outputs, ())

@@ -7,8 +7,8 @@ import dataclasses
 import pytest
 
 from mrcore.scheduler.records import LifeBegan
-from mrcore.testing.stories.scenario import draw_scenario, honest
-from mrcore.testing.stories.story import Witness, play_scenario
+from mrcore.testing.stories.scenario import draw_scenario, without_faults
+from mrcore.testing.stories.story import SimulationObserver, play_scenario
 from mrcore.testing.world.faults import CALM
 
 S = 1_000_000_000
@@ -20,7 +20,7 @@ def bad_records(scenario):
 
 def calm_scenario(**changes):
     drawn = next(drawn for drawn in map(draw_scenario, range(100)) if not any(bad_records(drawn)))
-    workers = tuple(honest(worker) for worker in drawn.workers)
+    workers = tuple(without_faults(worker) for worker in drawn.workers)
     return dataclasses.replace(drawn, faults=CALM, workers=workers, crashes=(), shared_crashes_ns=(), **changes)
 
 
@@ -45,7 +45,7 @@ def test_a_simulation_without_faults_has_no_restarts_or_failures():
 
 
 def test_a_journal_that_loses_records_is_detected():
-    class Forgetful(Witness):
+    class Forgetful(SimulationObserver):
         def on_started(self, coordinator):
             self.cluster.node.history.append(LifeBegan(77))  # as if that had been durable
 
@@ -54,7 +54,7 @@ def test_a_journal_that_loses_records_is_detected():
 
 
 def test_decisions_are_observed_before_they_are_executed():
-    class Order(Witness):
+    class Order(SimulationObserver):
         def __init__(self):
             self.decided = []
 

@@ -7,7 +7,7 @@ import collections
 from mrcore.base.ids import FailureClass
 from mrcore.executors.coordinator.wire_adapter import check_submission
 from mrcore.testing.stories.computation import TASKS_MAX
-from mrcore.testing.stories.scenario import draw_scenario, honest, number_at, position_of
+from mrcore.testing.stories.scenario import draw_scenario, without_faults, number_at, position_of
 
 SCENARIOS = [draw_scenario(seed) for seed in range(300)]
 
@@ -56,7 +56,7 @@ def test_every_kind_of_fault_is_in_some_scenario_and_in_others_not():
         kind
         for scenario in SCENARIOS
         for kind in kinds
-        if any(getattr(worker, kind) != getattr(honest(worker), kind) for worker in scenario.workers)
+        if any(getattr(worker, kind) != getattr(without_faults(worker), kind) for worker in scenario.workers)
     )
     assert all(30 < counts[kind] < 270 for kind in kinds), counts
     crashes = {kind for scenario in SCENARIOS for _, kind in scenario.crashes}

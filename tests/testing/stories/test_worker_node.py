@@ -7,7 +7,7 @@ import dataclasses
 from msgspec.structs import replace
 
 from mrcore.testing.stories.scenario import WorkerPlan, draw_scenario
-from mrcore.testing.stories.story import Witness, play_scenario
+from mrcore.testing.stories.story import SimulationObserver, play_scenario
 from mrcore.testing.world.faults import CALM
 
 S = 1_000_000_000
@@ -57,7 +57,7 @@ def test_a_host_that_loses_power_ends_all_its_workers():
 
 
 def test_a_stalled_worker_loses_its_lease_and_continues():
-    class Lives(Witness):
+    class Lives(SimulationObserver):
         def __init__(self):
             self.generations = {}
 
@@ -96,7 +96,7 @@ def test_lies_about_progress_are_believed_and_do_no_harm():
 
 
 def test_no_slot_is_given_twice():
-    class Slots(Witness):
+    class Slots(SimulationObserver):
         most = 0
 
         def on_attempt_started(self, process, run):
