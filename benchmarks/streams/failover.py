@@ -30,7 +30,7 @@ from paired_runs import HERE
 
 from benchmarks.timing import Run, benchmark, option_parser, positive
 from mrcore.storage.epochs.epoch_records import decode
-from mrcore.streaming.failover.looking import read_contents
+from mrcore.streaming.failover.read_only import read_contents
 from tests.stores.servers import minio
 
 CASES = ("windows", "process")

@@ -16,7 +16,7 @@ import threading
 import time
 from contextlib import suppress
 
-from mrcore.bench.footprint import folder_bytes, descendant_memory, peak_of
+from mrcore.bench.footprint import descendant_memory, folder_bytes, peak_of
 from mrcore.kernels.system.process import adopt_orphans, end_children
 
 _TICK_S = 1 / os.sysconf("SC_CLK_TCK")

@@ -12,7 +12,7 @@ import os
 import sys
 
 from mrcore.cli.printing.output import write_note, write_out
-from mrcore.cli.stop_requests import StopRequests, Stopped
+from mrcore.cli.stop_requests import Stopped, StopRequests
 from mrcore.errors import (
     BudgetError,
     DiskFullError,

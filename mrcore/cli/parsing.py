@@ -9,7 +9,7 @@ import re
 import sys
 
 from mrcore.cli.overview import ABOUT, COMMANDS, overview
-from mrcore.cli.parser import Parser, DefaultValue, subcommand_parsers, parser_of, print_help
+from mrcore.cli.parser import DefaultValue, Parser, parser_of, print_help, subcommand_parsers
 from mrcore.cli.printing.output import write_out
 from mrcore.errors import UsageError, did_you_mean
 from mrcore.version import __version__

@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from mrcore.base.urls import is_url, refuse_collapsed_url, fspath_or_url
+from mrcore.base.urls import fspath_or_url, is_url, refuse_collapsed_url
 from mrcore.client.bundle import DATA_FOLDER, OBJECT_FILE, bundle_of_file, bundle_of_object
 from mrcore.client.handle import ServedHandle
 from mrcore.client.requests import Requests

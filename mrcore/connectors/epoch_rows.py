@@ -192,7 +192,7 @@ class EpochRows:
 
         Rows that JSON cannot represent also get a line.
         """
-        from mrcore.engine.python.letter_text import text_of
+        from mrcore.engine.python.dead_letter_text import text_of
 
         if self._form in ("csv", "jsonl"):
             yield from self.json_lines()

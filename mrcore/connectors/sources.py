@@ -12,7 +12,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from mrcore.connectors.partitions import EnumeratorContext, PartitionEnumerator, PartitionOpener, OpenerContext
+    from mrcore.connectors.partitions import EnumeratorContext, OpenerContext, PartitionEnumerator, PartitionOpener
     from mrcore.connectors.source_reader import SourcePartition, SourceReader
 
 

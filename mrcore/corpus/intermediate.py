@@ -15,7 +15,7 @@ from mrcore.corpus.task import summary_of
 from mrcore.engine.spec import NO_DOCUMENT, Span
 from mrcore.formats.row_form import Columnar
 from mrcore.runtime.stages.intermediate_files import concatenate
-from mrcore.runtime.stages.left_parts import MaterializedPart
+from mrcore.runtime.stages.stage_outputs import MaterializedPart
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -18,7 +18,7 @@ from mrcore.corpus.lines import LineWriter
 from mrcore.corpus.pieces import BLOCK_BYTES, Kind, corrupt_piece, read_frames
 from mrcore.corpus.task import SUMMARY
 from mrcore.engine.copy_task import checked_path
-from mrcore.engine.least_memory import read_ahead_bytes
+from mrcore.engine.minimum_memory import read_ahead_bytes
 from mrcore.errors import InputError, shown
 from mrcore.formats.row_form import Columnar
 from mrcore.storage.filesystem.files import reading

@@ -25,7 +25,7 @@ from mrcore.formats.discovery.folders import columns_in
 from mrcore.formats.row_form import Columnar
 from mrcore.runtime.sinks.directory import DirectorySink
 from mrcore.runtime.stages.delivery import listed_parts
-from mrcore.runtime.stages.left_parts import remove_file
+from mrcore.runtime.stages.stage_outputs import remove_file
 from mrcore.storage.inputs.remote_files import local_copy
 from mrcore.storage.outputs.manifest import DATASET_CONFIG, REPORTS
 from mrcore.storage.outputs.part_list import FolderPart

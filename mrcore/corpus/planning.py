@@ -16,7 +16,7 @@ from mrcore.corpus.job import READERS, CorpusJob
 from mrcore.engine.expr.expressions import columns_in
 from mrcore.engine.operators.row_spec import Sampling
 from mrcore.errors import UsageError
-from mrcore.formats.discovery.paths import INTERMEDIATE, with_options_of, messages_of, options_of, table_paths
+from mrcore.formats.discovery.paths import INTERMEDIATE, messages_of, options_of, table_paths, with_options_of
 from mrcore.formats.row_form import Arrow, Column, JsonLines, Parquet, TextLines
 from mrcore.plan import nodes
 from mrcore.plan.physical.outputs import Elements, Records

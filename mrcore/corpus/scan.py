@@ -13,7 +13,7 @@ import msgspec
 from xxhash import xxh3_64_intdigest
 
 from mrcore.corpus.fields import joined_text, parts_of, single_text
-from mrcore.corpus.filters import model_columns_read_by, filter_of
+from mrcore.corpus.filters import filter_of, model_columns_read_by
 from mrcore.corpus.job import EXTRACTION_BYTES, TASK_MEMORY_MIN
 from mrcore.corpus.lines import FAULTS, NO_TEXT, LineReader, LineWriter, missing_field_hint
 from mrcore.corpus.masking import count_masked

@@ -8,7 +8,7 @@ import os
 import sys
 from typing import Any, TypeVar, cast
 
-from mrcore.base.urls import refuse_url, fspath_or_url
+from mrcore.base.urls import fspath_or_url, refuse_url
 from mrcore.dataflow.lineage import call_recorded
 from mrcore.errors import MrcoreError, UsageError, shorten_traceback
 from mrcore.storage.inputs.remote_files import split_host_path

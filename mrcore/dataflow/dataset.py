@@ -25,11 +25,11 @@ from mrcore.dataflow.arguments import (
     explains_calls,
     explains_methods,
     flags_per_sort_key,
-    require_function,
     missing_attribute_error,
     operator_name,
-    types_of,
     propagates_deferral,
+    require_function,
+    types_of,
     warn,
     whole_number,
 )
@@ -53,9 +53,9 @@ from mrcore.plan.properties import (
     fields_of,
     has_groups,
     has_numbers,
+    is_materialized_text,
     producer_of,
     schema_of,
-    is_materialized_text,
 )
 from mrcore.plan.rewrite.caches import use_caches
 

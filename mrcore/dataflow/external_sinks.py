@@ -39,7 +39,7 @@ def sink_for(sink: StreamSink, plan: Node) -> Sink:
         from mrcore.runtime.sinks.external import ExternalSink
 
         return Sink(end, functools.partial(ExternalSink, sink, end.format, end.columns))
-    from mrcore.streaming.sinks.external_end import ExternalEnd
+    from mrcore.streaming.sinks.external_sink import ExternalEnd
 
     return Sink(end, in_memory, ExternalEnd(sink, is_updating(plan), end.columns))
 

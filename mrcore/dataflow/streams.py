@@ -12,7 +12,7 @@ from mrcore.base.urls import is_url
 from mrcore.dataflow.arguments import path_of
 from mrcore.dataflow.executors import Local, local_of, options_of
 from mrcore.errors import UsageError, shown
-from mrcore.streaming.planner.stream_options import OPTIONS, parse_settings, option_names_in_errors
+from mrcore.streaming.planner.stream_options import OPTIONS, option_names_in_errors, parse_settings
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -183,7 +183,7 @@ def _plan_of(
         state: the path or URL of the state.
         saved_identity: the description of the stream that is stored in the state, or None for a new stream.
     """
-    from mrcore.dataflow.unbounded.begun_streams import adapt_sinks_to_state, code_of
+    from mrcore.dataflow.unbounded.resumed_streams import adapt_sinks_to_state, code_of
     from mrcore.engine.operators.row_spec import ExcludingClock
     from mrcore.streaming.epochs.options import Options, TimedSource
     from mrcore.streaming.planner.kept_schema import schema_of
@@ -418,7 +418,7 @@ def _with_views(code: StreamCode, ends: Sequence[StreamEnd]) -> StreamCode:
     from msgspec.structs import replace
 
     from mrcore.streaming.planner.view_forms import added_form
-    from mrcore.streaming.sinks.served_end import ServedEnd
+    from mrcore.streaming.sinks.served_sink import ServedEnd
 
     views = {number: end for number, end in enumerate(ends) if isinstance(end, ServedEnd)}
     if len({end.rows.view for end in views.values()}) < len(views):

@@ -15,7 +15,7 @@ import os
 
 import msgspec
 
-from mrcore.engine.least_memory import READ_AHEAD_LEAST, read_ahead_bytes
+from mrcore.engine.minimum_memory import READ_AHEAD_LEAST, read_ahead_bytes
 from mrcore.engine.spec import RowSource, TextSource
 from mrcore.errors import CorruptionError, shown
 from mrcore.formats.row_form import Columnar

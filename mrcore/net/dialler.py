@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.net.addresses import Endpoint
-    from mrcore.net.greeting import Exchange, AuthenticatedConnection
+    from mrcore.net.greeting import AuthenticatedConnection, Exchange
     from mrcore.net.tokens import TokenSource
     from mrcore.wire.greetings import Role
 

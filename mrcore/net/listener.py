@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.net.certificates import Certificate
-    from mrcore.net.greeting import Exchange, AuthenticatedConnection
+    from mrcore.net.greeting import AuthenticatedConnection, Exchange
     from mrcore.net.tokens import TokenSource
 
 UNAUTHENTICATED_MAX = 256

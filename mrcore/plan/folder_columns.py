@@ -20,7 +20,7 @@ from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.discovery.patterns import find_matches
 from mrcore.formats.row_form import NUMBERS, PLAIN_TYPES, POSITION_PATH, Column, Csv
 from mrcore.storage.inputs.mapped import open_input
-from mrcore.storage.inputs.remote_files import split_host_path, sidecar_file_exists, read_at, size_of
+from mrcore.storage.inputs.remote_files import read_at, sidecar_file_exists, size_of, split_host_path
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

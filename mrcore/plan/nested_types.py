@@ -20,9 +20,9 @@ from mrcore.errors import MrcoreError, suppress_unless_outage
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import (
     LIST_OF,
-    map_leaf_types,
     common_type,
     has_own_type,
+    map_leaf_types,
     output_type,
     type_of_array,
 )

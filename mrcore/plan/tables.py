@@ -11,7 +11,7 @@ from mrcore.errors import InputError, StoreUnavailableError, UsageError, shown, 
 from mrcore.formats.discovery.content import check_rows_are_text
 from mrcore.formats.discovery.growing import without_incomplete_lines
 from mrcore.formats.discovery.inputs import EXPANSION, find_inputs, sampled
-from mrcore.formats.discovery.paths import with_options_of, options_of
+from mrcore.formats.discovery.paths import options_of, with_options_of
 from mrcore.formats.row_form import Column, ColumnarForm, JsonLines, Parquet, StoredType, file_format, open_columnar
 from mrcore.plan.nodes import Table
 from mrcore.storage.inputs.mapped import STDIN, open_input

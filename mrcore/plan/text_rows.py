@@ -9,7 +9,7 @@ from mrcore.engine.functions.implied_rows import COUNT, FILE, WORD, PostingRows,
 from mrcore.formats.row_form import Column
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
-from mrcore.plan.properties import element_type, fields_of, is_native, producer_of, part_types, schema_of
+from mrcore.plan.properties import element_type, fields_of, is_native, part_types, producer_of, schema_of
 
 
 def as_rows(plan: Node, *, needs_types: bool = False) -> Node:

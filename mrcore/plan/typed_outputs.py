@@ -40,7 +40,8 @@ def with_numbers(
     output_types = {column.name: output_type_of(schema, column.name) for column in columns}
     numeric_names = [name for name, kind in output_types.items() if kind in NUMBERS and name not in keys]
     if numeric_names and (is_delivered or any(isinstance(node, Apply | RowBatches) for node in walk(rows))):
-        # Such a job is not restarted after a value of the wrong type, so read ahead; see mrcore.runtime.misfits.
+        # Such a job is not restarted after a value of the wrong type, so read ahead; see
+        # mrcore.runtime.schema_mismatch.
         output_types |= output_types_of_all_rows(schema, numeric_names)
     for column in columns:
         if column.name in sparse:

@@ -4,7 +4,7 @@ A job fails on a value that does not fit its inferred type, or on a JSON key tha
 each :class:`Inference` of the job read all rows, rebuilds the plan and runs it once more, which gives the same result
 as ``--infer-all``. The new columns cannot be swapped into the old plan, because each step has coerced its expressions
 to the types of its input. CLI commands rerun their own code, and the API replays the calls recorded in
-:mod:`mrcore.dataflow.lineage`. :mod:`mrcore.runtime.misfits` decides whether a job may be rerun.
+:mod:`mrcore.dataflow.lineage`. :mod:`mrcore.runtime.schema_mismatch` decides whether a job may be rerun.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@ Start with ``driver``, which runs a job's stages and commits its results, and ``
 - Control and reporting: ``handle``, ``job_control``, ``display``, ``notebook_prints``.
 - Results: ``results``, ``counters``, ``skipped``, ``cache``.
 - Resuming: ``identity``, ``step_numbers``, ``finished``, ``pending_commit``, ``kept_work``.
-- Inputs: ``spooled_inputs``, ``consumed_input``, :mod:`mrcore.runtime.misfits`.
+- Inputs: ``spooled_inputs``, ``consumed_input``, :mod:`mrcore.runtime.schema_mismatch`.
 - Memory: ``program_memory`` divides it among concurrent jobs.
 
 Subpackages: ``stages`` turns stages into tasks, ``sinks`` publishes results, and ``progress`` and ``trace`` report on a

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from mrcore.engine.operators.text import ParseLines
     from mrcore.formats.discovery.inputs import Found
     from mrcore.formats.row_form import Column
-    from mrcore.runtime.stages.left_parts import MaterializedPart
+    from mrcore.runtime.stages.stage_outputs import MaterializedPart
 
 
 class CacheCell:

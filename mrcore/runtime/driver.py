@@ -216,7 +216,7 @@ def _run_job_once(
                 raise Rerun("an input with an incomplete last line grew: the job reruns without that line") from error
             raise InputError(str(error)) from None
         except MrcoreError as error:
-            from mrcore.runtime.misfits import mark_schema_mismatch
+            from mrcore.runtime.schema_mismatch import mark_schema_mismatch
 
             mark_schema_mismatch(error, graph, steps.stage, can_rerun=_can_rerun(steps, sinks))
             error._job_id = execution.id if control.record is None else ""

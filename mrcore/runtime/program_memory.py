@@ -41,18 +41,18 @@ class ProgramMemory:
             requested_bytes: the job's explicit budget, or None to get a share of the free memory.
             check: called several times a second while the job waits; it may raise to end the wait.
         """
-        is_nested = getattr(self._thread, "at_work", False)
+        is_nested = getattr(self._thread, "is_active", False)
         with self._condition:
             min_bytes = OFFER_BYTES_MIN if requested_bytes is None else 0
             while not self._fits(budget := self._offer(requested_bytes), min_bytes, is_nested=is_nested):
                 self._condition.wait(STOP_POLL_INTERVAL_S)
                 check()
             self._reservations.append(budget)
-        self._thread.at_work = True
+        self._thread.is_active = True
         try:
             yield budget
         finally:
-            self._thread.at_work = is_nested
+            self._thread.is_active = is_nested
             with self._condition:
                 self._reservations.remove(budget)
                 self._condition.notify_all()

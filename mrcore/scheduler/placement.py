@@ -24,7 +24,7 @@ from mrcore.scheduler.actions import AddInputs, InputRange, StartAttempt
 from mrcore.scheduler.attempt import ATTEMPTS_PER_LIFE, Attempt
 from mrcore.scheduler.checkers import may_run, take, take_over
 from mrcore.scheduler.lifecycle import fail_job
-from mrcore.scheduler.task import SPECULATED, PENDING, STARTED
+from mrcore.scheduler.task import PENDING, SPECULATED, STARTED
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

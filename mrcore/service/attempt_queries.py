@@ -16,8 +16,8 @@ from mrcore.service.attempt_table import (
     FAILED,
     LOST,
     OUTCOMES,
-    SPECULATIVE,
     REPRESENTATIVE,
+    SPECULATIVE,
     AttemptTable,
     StageRows,
 )

@@ -17,7 +17,7 @@ import msgspec
 
 from mrcore import stages
 from mrcore.base.tuples import NamedTuple
-from mrcore.engine.least_memory import COMBINER_LEAST
+from mrcore.engine.minimum_memory import COMBINER_LEAST
 from mrcore.engine.operators import Operator
 from mrcore.plan.physical.describe import operators_of
 from mrcore.plan.physical.input_splits import native_work_bytes, split_inputs

@@ -8,7 +8,7 @@ Communications of the ACM 56(2), 2013). Two rules limit the extra load:
 - Each request earns a twentieth of a hedge, and at most ten hedges can be saved up. The budget starts at two, so that
   small jobs can hedge too.
 
-:mod:`mrcore.transfer.fetch_asking` consults this module, and sends the requests.
+:mod:`mrcore.transfer.fetch_scheduler` consults this module, and sends the requests.
 
 The slower connection is closed, because draining it would delay other files. Tied requests would not help: requests
 rarely queue, so both holders would answer.

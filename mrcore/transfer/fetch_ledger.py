@@ -1,6 +1,6 @@
 """The fetch policy's state of files, requests, connections and holders.
 
-Only :mod:`mrcore.transfer.fetching` and :mod:`mrcore.transfer.fetch_asking` change it.
+Only :mod:`mrcore.transfer.fetching` and :mod:`mrcore.transfer.fetch_scheduler` change it.
 """
 
 from __future__ import annotations

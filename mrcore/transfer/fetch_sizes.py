@@ -6,7 +6,7 @@
 - A **request** names as many files as are likely to fit, judging by the mean size so far. They all have the same
   holders, so that the request can be hedged as a whole.
 
-:mod:`mrcore.transfer.fetch_asking` sends them.
+:mod:`mrcore.transfer.fetch_scheduler` sends them.
 """
 
 from __future__ import annotations

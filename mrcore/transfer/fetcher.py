@@ -20,7 +20,6 @@ from typing import NamedTuple
 from mrcore.base.ids import LossReason
 from mrcore.errors import AuthenticationError, CorruptionError, InputError, MrcoreError, ProtocolError
 from mrcore.transfer.arriving_file import ArrivingFile, Piece
-from mrcore.transfer.fetch_asking import HOLDERS_MAX
 from mrcore.transfer.fetch_connection import FetchConnection
 from mrcore.transfer.fetch_events import (
     Action,
@@ -44,6 +43,7 @@ from mrcore.transfer.fetch_events import (
     TimePassed,
 )
 from mrcore.transfer.fetch_hedges import NEVER, Hedges
+from mrcore.transfer.fetch_scheduler import HOLDERS_MAX
 from mrcore.transfer.fetch_sizes import IN_FLIGHT_MAX
 from mrcore.transfer.fetching import FetchPolicy
 from mrcore.transfer.transfer_counts import TransferCounts

@@ -1,7 +1,7 @@
 """The fetch policy: a state machine, without I/O or clocks, that decides which files to request from which worker.
 
 :class:`mrcore.transfer.fetcher.Fetcher` or a simulator feeds it events and executes its actions; both are defined in
-:mod:`mrcore.transfer.fetch_events`. :mod:`mrcore.transfer.fetch_asking` manages holders and connections, and this
+:mod:`mrcore.transfer.fetch_events`. :mod:`mrcore.transfer.fetch_scheduler` manages holders and connections, and this
 module the files.
 
 After a broken connection, a file resumes at its first missing byte. A corrupt file is fetched once more, from another
@@ -12,7 +12,6 @@ a retry.
 from __future__ import annotations
 
 from mrcore.base.ids import LossReason
-from mrcore.transfer.fetch_asking import HOLDERS_MAX, FetchScheduler
 from mrcore.transfer.fetch_events import (
     Action,
     BytesWritten,
@@ -33,6 +32,7 @@ from mrcore.transfer.fetch_events import (
 )
 from mrcore.transfer.fetch_hedges import Hedges
 from mrcore.transfer.fetch_ledger import Connection, File, FileState, Holder, Request
+from mrcore.transfer.fetch_scheduler import HOLDERS_MAX, FetchScheduler
 from mrcore.transfer.fetch_sizes import IN_FLIGHT_MAX, RequestSizes
 
 TYPE_CHECKING = False

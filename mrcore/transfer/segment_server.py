@@ -37,10 +37,10 @@ from mrcore.wire.fetch_messages import (
     NONCE_BYTES,
     WHOLE,
     Kind,
+    MemberMessage,
     Prove,
     Request,
     ServerEnd,
-    MemberMessage,
     answer_body_size,
 )
 from mrcore.wire.greetings import UNBOUND

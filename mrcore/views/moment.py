@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from mrcore.errors import UsageError
 from mrcore.kernels.shuffle.merge import decode
 from mrcore.kernels.streaming.key_index import decode_bytes
-from mrcore.views.keys import PairKeys, prefix_upper_bound, keys_of
+from mrcore.views.keys import PairKeys, keys_of, prefix_upper_bound
 from mrcore.views.kinds import MISSING, kind_of, merge, ranking_column
 
 TYPE_CHECKING = False

@@ -26,7 +26,7 @@ from msgspec.structs import replace
 
 from mrcore.errors import OutputExistsError, UsageError, shown
 from mrcore.storage.filesystem.files import is_file_locked, publish, sync_file, writing
-from mrcore.storage.filesystem.folder_lock import lock_folder, directory_mutex
+from mrcore.storage.filesystem.folder_lock import directory_mutex, lock_folder
 from mrcore.storage.filesystem.removal import remove_tree
 from mrcore.storage.outputs.key_file import write_key_file
 from mrcore.storage.outputs.output_guard import check_output, claim_output
@@ -37,9 +37,9 @@ from mrcore.views.documents import (
     Link,
     Part,
     StreamNotes,
-    wait_for_reader_caches,
     now_us,
     read_document,
+    wait_for_reader_caches,
     write_document,
 )
 

@@ -8,7 +8,7 @@ Start with ``cluster_messages``, the protocol between coordinator and workers.
   ``dataset_messages``, ``view_messages``.
 - The data port: ``fetch_messages``.
 - Membership: ``member_messages``, ``member_keys``, ``member_views``.
-- Replicated coordinators: ``peer_messages``, ``ordered_messages``, ``led_by``.
+- Replicated coordinators: ``peer_messages``, ``ordered_messages``, ``leader_redirect``.
 
 The sockets are in :mod:`mrcore.net` and :mod:`mrcore.transfer`.
 """

@@ -77,7 +77,7 @@ from mrcore.wire.cluster_fields import (
 from mrcore.wire.dataset_messages import DatasetNews, DatasetOrder
 from mrcore.wire.frames import FRAME_MAX
 from mrcore.wire.input_messages import FindInputs, InputsFound
-from mrcore.wire.led_by import LedBy
+from mrcore.wire.leader_redirect import LedBy
 from mrcore.wire.member_keys import MemberKeys
 from mrcore.wire.payloads import Codec
 

@@ -21,7 +21,7 @@ from mrcore.wire.cluster_fields import InputFile, JobKey, Name, Text
 from mrcore.wire.cluster_messages import FROM_WORKER_BYTES_MAX, Build
 from mrcore.wire.dataset_messages import DatasetAnswer, DatasetQuestion
 from mrcore.wire.input_messages import FindInputs, InputsFound
-from mrcore.wire.led_by import LedBy
+from mrcore.wire.leader_redirect import LedBy
 from mrcore.wire.member_views import AskHolders, AskMembers, AskRing, HoldersView, MembersView, RingView
 from mrcore.wire.payloads import Codec
 from mrcore.wire.view_messages import AskView, View

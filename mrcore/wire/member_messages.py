@@ -35,8 +35,8 @@ from mrcore.wire.fetch_messages import (
     KEY_BYTES,
     MAGIC,
     NONCE_BYTES,
-    Kind,
     ConnectionMacs,
+    Kind,
     Tell,
     nonce_of,
 )

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from mrcore.bench.footprint import folder_bytes, descendant_memory, peak_of
+from mrcore.bench.footprint import descendant_memory, folder_bytes, peak_of
 from mrcore.bench.measure import interleaved, measure, prepare
 from mrcore.errors import MrcoreError
 

@@ -12,7 +12,7 @@ import pytest
 
 import mrcore.cli.entry as entry_module
 from mrcore.cli.daemon import serve
-from mrcore.cli.stop_requests import StopRequests, Stopped
+from mrcore.cli.stop_requests import Stopped, StopRequests
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ from each import some
 import mrcore as mr
 from mrcore.errors import InputError, UsageError
 from mrcore.formats.codecs import compression
-from mrcore.formats.codecs.packed_blocks import find_entries
+from mrcore.formats.codecs.compressed_blocks import find_entries
 from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.runtime.stages import joined_parts, single_file
 

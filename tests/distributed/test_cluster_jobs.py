@@ -24,7 +24,7 @@ from mrcore.runtime.stages import table_steps
 from mrcore.stages.aggregate import partitioned_groups
 from mrcore.testing.executor_contract import ExecutorContract
 from mrcore.testing.executor_work import PARTITIONS, Work, lines_of
-from mrcore.transfer import fetch_asking
+from mrcore.transfer import fetch_scheduler
 from tests.distributed.small_cluster import wait_for
 from tests.net.ports import reserved_port
 
@@ -118,7 +118,7 @@ def test_a_single_output_that_a_single_reader_cannot_reach_is_made_again(
     cluster, tmp_path, monkeypatch, coordinator_helps
 ):
     if not coordinator_helps:
-        monkeypatch.setattr(fetch_asking, "PAUSES_NS", (10**6,) * 3)
+        monkeypatch.setattr(fetch_scheduler, "PAUSES_NS", (10**6,) * 3)
         monkeypatch.setattr(cluster.server.ports, "verify_unreachable", lambda *_: None)
     work = Work(tmp_path / "job")
 

@@ -7,7 +7,7 @@ import time
 import pytest
 
 from mrcore.cluster.clocks import offset
-from mrcore.executors.coordinator.clock_watch import REPEAT_WARNING_NS, CLOCK_CHECK_INTERVAL_NS, ClockWatch
+from mrcore.executors.coordinator.clock_watch import CLOCK_CHECK_INTERVAL_NS, REPEAT_WARNING_NS, ClockWatch
 from mrcore.net.process_clock import ProcessClock
 from mrcore.wire import cluster_messages as wire
 from mrcore.wire import driver_messages as told

@@ -22,7 +22,7 @@ from mrcore.net.unix_socket import connect, listen
 from mrcore.service import database
 from mrcore.service.state_folder import lock_state
 from mrcore.storage.filesystem.files import is_file_locked, link_or_copy
-from mrcore.storage.filesystem.folder_lock import lock_folder, directory_mutex
+from mrcore.storage.filesystem.folder_lock import directory_mutex, lock_folder
 from mrcore.storage.filesystem.removal import remove_tree
 from tests.service.running_service import RunningService, wait_for
 

@@ -6,7 +6,7 @@ import sys
 import time
 
 from mrcore.executors import process_tree
-from mrcore.executors.process_tree import live_descendants, kill_descendants
+from mrcore.executors.process_tree import kill_descendants, live_descendants
 
 START = "sleep 30 & (sleep 30 & exec sleep 30) & wait"
 

@@ -225,7 +225,7 @@ def test_resuming_keeps_the_work_of_the_second_run(monkeypatch):
         with pytest.raises(KeyboardInterrupt):
             run()
     # A run with the sample's types would discard that work, and fail at the value.
-    monkeypatch.setattr("mrcore.runtime.misfits.mark_schema_mismatch", None)
+    monkeypatch.setattr("mrcore.runtime.schema_mismatch.mark_schema_mismatch", None)
     assert not run().was_complete
     assert run().was_complete
     assert mr.read_jsonl("out/").select(price.sum()).collect(INLINE) == [{"price": TOTAL}]

@@ -261,7 +261,7 @@ def test_the_address_may_change_and_its_password_appears_nowhere(database, netwo
 
 
 def test_a_wrong_address_fails_the_first_start(database, network, tmp_path, monkeypatch):
-    monkeypatch.setattr("mrcore.streaming.sinks.external_end.FIRST_CONTACT_S", 0.1)
+    monkeypatch.setattr("mrcore.streaming.sinks.external_sink.FIRST_CONTACT_S", 0.1)
     add_input(tmp_path, range(5))
     with network.outage(), pytest.raises(mr.Unavailable, match=f"cannot connect to PostgreSQL: .*:{network.port}/"):
         start(tmp_path, network.dsn).wait()

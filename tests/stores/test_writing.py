@@ -232,7 +232,7 @@ def test_large_parts_of_several_sinks_are_copied_in_ranges(proxied, server, prox
 
 LARGE_UPLOAD = """\
 import sys
-from mrcore.engine.least_memory import UPLOAD_BYTES
+from mrcore.engine.minimum_memory import UPLOAD_BYTES
 from mrcore.engine.store_tasks import FolderPart, upload_part
 
 def peak_after(size):

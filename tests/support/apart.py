@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from mrcore.base.ids import AttemptId
-from mrcore.engine.environment import TaskEnv, worker_copy_name, slice_name
+from mrcore.engine.environment import TaskEnv, slice_name, worker_copy_name
 from mrcore.engine.needs import needs_of, with_inputs
 from mrcore.engine.spec import WHOLE, RunSource, Span, TaskResult, TaskSpec, decode_spec, encode_spec
 from mrcore.executors.base import NOBODY, Step

@@ -15,7 +15,7 @@ from mrcore.errors import MrcoreError
 from mrcore.net.addresses import Address, parse_addresses, resolve
 from mrcore.net.certificates import Certificate, own_certificate
 from mrcore.net.dialler import Dialler, dialler_greeting
-from mrcore.net.greeting import Exchange, AuthenticatedConnection
+from mrcore.net.greeting import AuthenticatedConnection, Exchange
 from mrcore.net.listener import Listener, coordinator_greeting
 from mrcore.net.tokens import TokenSource, make_file
 from mrcore.wire.greetings import Role

@@ -41,7 +41,7 @@ LOWERING += ("mrcore/plan/physical/task_functions.py",)
 """These make stages, so they import the planning side of the kinds."""
 
 NAMES_UPWARD = {
-    "mrcore/executors/local/asking.py": "loads the driver's modules while it waits, and uses none of them",
+    "mrcore/executors/local/file_inspection.py": "loads the driver's modules while it waits, and uses none of them",
     "mrcore/service/job_watch.py": "starts a process with this module",
     "mrcore/service/stream_controller.py": "starts a process with this module",
 }

@@ -16,7 +16,7 @@ from mrcore.base.ids import LossReason
 from mrcore.errors import BudgetError
 from mrcore.net.certificates import own_certificate
 from mrcore.storage.intermediate.budget import DiskBudget
-from mrcore.transfer import arriving_file, fetch_asking
+from mrcore.transfer import arriving_file, fetch_scheduler
 from mrcore.transfer.fetch_events import ReportLost
 from mrcore.transfer.fetch_hedges import NEVER, Hedges
 from mrcore.transfer.fetcher import Fetched
@@ -39,7 +39,7 @@ def plain(tmp_path):
 @pytest.fixture
 def soon(monkeypatch):
     """Tries follow each other at once."""
-    monkeypatch.setattr(fetch_asking, "PAUSES_NS", (1, 1, 1))
+    monkeypatch.setattr(fetch_scheduler, "PAUSES_NS", (1, 1, 1))
 
 
 def known(path):
@@ -139,7 +139,7 @@ def test_a_file_comes_from_another_holder_when_the_first_one_is_late(plain, monk
 
 
 def test_a_fetch_from_a_silent_holder_times_out(plain, soon, monkeypatch):
-    monkeypatch.setattr(fetch_asking, "SILENCE_NS", 50_000_000)
+    monkeypatch.setattr(fetch_scheduler, "SILENCE_NS", 50_000_000)
     gone = threading.Event()
     with relay(plain.port, *[60] * 9, then=gone.wait) as (stalls, carried), plain.fetcher() as fetcher:
         fetcher.add([plain.wanted("p0.0.1.1", 1, stalls)])

@@ -9,7 +9,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from mrcore.base.ids import LossReason
-from mrcore.transfer.fetch_asking import CONNECTIONS_MAX, HOLDERS_MAX
 from mrcore.transfer.fetch_events import (
     Ask,
     BytesWritten,
@@ -31,6 +30,7 @@ from mrcore.transfer.fetch_events import (
     TimePassed,
 )
 from mrcore.transfer.fetch_hedges import HEDGES_MAX
+from mrcore.transfer.fetch_scheduler import CONNECTIONS_MAX, HOLDERS_MAX
 from mrcore.transfer.fetch_sizes import IN_FLIGHT_MAX
 from mrcore.transfer.fetching import FetchPolicy
 from mrcore.wire.fetch_messages import NAMES_MAX, WHOLE, answer_body_size

@@ -20,7 +20,7 @@ from mrcore.wire import dataset_messages as datasets
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
 from mrcore.wire.cluster_messages import FROM_COORDINATOR, FROM_WORKER, FromCoordinator, FromWorker
 from mrcore.wire.input_messages import FindInputs, InputsFound
-from mrcore.wire.led_by import LedBy
+from mrcore.wire.leader_redirect import LedBy
 from mrcore.wire.member_keys import MemberKeys
 from mrcore.wire.payloads import UnknownMessage
 

@@ -7,7 +7,7 @@ import pytest
 from each import each
 
 from mrcore.errors import AuthenticationError, ProtocolError
-from mrcore.wire.fetch_messages import BODY_BYTES_MAX, CODEC, Kind, ReaderEnd, ServerEnd, Tell, MemberMessage
+from mrcore.wire.fetch_messages import BODY_BYTES_MAX, CODEC, Kind, MemberMessage, ReaderEnd, ServerEnd, Tell
 from mrcore.wire.member_messages import MemberSender, key_of_members, name_of
 from mrcore.wire.payloads import Codec
 

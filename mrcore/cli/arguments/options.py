@@ -14,7 +14,7 @@ from mrcore.cli.arguments.input_options import (
     add_store,
 )
 from mrcore.cli.arguments.output_options import add_output_format
-from mrcore.cli.parser import Commands, Parser, DefaultValue, add_command
+from mrcore.cli.parser import Commands, DefaultValue, Parser, add_command
 from mrcore.errors import InputError, UsageError
 from mrcore.formats.registry import FORMATS
 

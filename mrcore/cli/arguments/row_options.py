@@ -120,7 +120,7 @@ def _table_of(arguments: argparse.Namespace, types: Mapping[str, str], paths: Pa
     if form == "jsonl":
         return json_table(paths, types, raw, arguments.schema, duplicates=arguments.duplicates, nulls=nulls)
     if form in COLUMNAR:
-        from mrcore.executors.local.asking import find_columns
+        from mrcore.executors.local.file_inspection import find_columns
 
         has_workers = getattr(arguments, "workers", 0) != 0 and arguments.executor == "local"
         find = functools.partial(find_columns, has_workers=has_workers)

@@ -13,12 +13,12 @@ import shlex
 from mrcore.cli.guesses import equivalents as known
 from mrcore.cli.guesses.recipes import (
     COMMAND_LENGTH_MAX,
+    format_advice,
     is_file,
     is_inverted,
     is_names,
     is_table,
     output_format,
-    format_advice,
 )
 from mrcore.cli.overview import COMMANDS
 from mrcore.errors import UsageError

@@ -450,9 +450,9 @@ def _check_base(module: ModuleType, name: str, path: str, is_default: Callable[[
 
 def _load(path: str, source: bytes, arguments: list[str], *, has_name: bool) -> ModuleType:
     """Executes a job file's source and returns the module. ``has_name`` is False if the file is an anonymous pipe."""
-    from mrcore.engine.udf.beside import shadowing
     from mrcore.engine.udf.job_file import JobFile, load_job_file, module_name
     from mrcore.engine.udf.module_files import module_finder
+    from mrcore.engine.udf.sibling_imports import shadowing
 
     full_path = os.path.abspath(path)  # tracebacks recognise users' files by the full path, wherever the job runs
     module_finder()

@@ -8,7 +8,7 @@ import importlib
 from mrcore.cli.arguments.store_urls import check_urls
 from mrcore.cli.overview import COMMANDS
 from mrcore.cli.parser import Commands, Parser, subcommand_parsers
-from mrcore.cli.text.follow import FOLLOW_ONLY, BATCH_ONLY_OPTIONS, check_follows
+from mrcore.cli.text.follow import BATCH_ONLY_OPTIONS, FOLLOW_ONLY, check_follows
 from mrcore.errors import UsageError
 
 TYPE_CHECKING = False

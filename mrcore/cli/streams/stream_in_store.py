@@ -16,7 +16,7 @@ from mrcore.storage.job_history.stream_records import is_stream_running
 from mrcore.storage.stores.lease import last_lease
 from mrcore.streaming.failover.entries import LEASES, SKIPPED
 from mrcore.streaming.failover.holder import owner_of
-from mrcore.streaming.failover.looking import read_contents
+from mrcore.streaming.failover.read_only import read_contents
 from mrcore.streaming.failover.store_folder import checked_state, counters_of
 from mrcore.streaming.runner.control import ask_status
 from mrcore.streaming.runner.operator_status import show_time

@@ -122,7 +122,7 @@ def _text_of(keys: KeyExtraction, arguments: argparse.Namespace, spool: bytes) -
 
     from mrcore.cli.jobs.graph_run import text_of, text_of_files
     from mrcore.dataflow.readers.listening import listen
-    from mrcore.formats.discovery.paths import with_options_of, options_of
+    from mrcore.formats.discovery.paths import options_of, with_options_of
     from mrcore.formats.json.json_words import are_words, note_json_names
     from mrcore.formats.text.encodings import is_read_by_lines
     from mrcore.plan.nodes import FollowedScan

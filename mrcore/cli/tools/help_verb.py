@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from mrcore.cli.parser import Commands, add_command, subcommand_parsers, print_help
+from mrcore.cli.parser import Commands, add_command, print_help, subcommand_parsers
 from mrcore.errors import UsageError, did_you_mean, shown
 
 

@@ -80,8 +80,18 @@ class Search:
     """
 
     __slots__ = (
-        "_asked", "_owner_candidates", "_choices", "_distance", "_for_predecessor", "hops", "owner", "place", "predecessor",
-        "successors", "then", "timeouts",
+        "_asked",
+        "_choices",
+        "_distance",
+        "_for_predecessor",
+        "_owner_candidates",
+        "hops",
+        "owner",
+        "place",
+        "predecessor",
+        "successors",
+        "then",
+        "timeouts",
     )  # fmt: skip
 
     def __init__(self, place: int, then: Callable[[Search], None], for_predecessor: bool = False) -> None:

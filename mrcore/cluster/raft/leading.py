@@ -37,14 +37,14 @@ class _Peer:
 
     __slots__ = (
         "batches",
-        "last_reply_ns",
         "is_probed",
+        "last_message_ns",
+        "last_reply_ns",
         "match",
         "next",
         "offset",
         "round",
         "sent_ns",
-        "last_message_ns",
     )
 
     def __init__(self, following: int, now_ns: int) -> None:

@@ -6,9 +6,9 @@ and its rotated files. This package delivers bytes and file positions. Sources w
 
 - Discovery: ``listing`` lists files, ``arrivals`` selects the files to read, and ``unseen_logs`` finds logs that
   rotated unobserved. ``wake_up``, ``writers`` and ``idle_timer`` detect changes, writers and idleness.
-- Tracking: ``at_work`` holds the active partitions, ``known_files`` and ``rotated_files`` the finished files, and
-  ``renamed_logs`` the renamed files that may still grow. ``delegation`` connects them to worker processes.
-- Reading: ``growing`` is the interface, ``open_file`` and ``packed_file`` read plain and compressed files,
+- Tracking: ``active_partitions`` holds the active partitions, ``known_files`` and ``rotated_files`` the finished files,
+  and ``renamed_logs`` the renamed files that may still grow. ``delegation`` connects them to worker processes.
+- Reading: ``growing`` is the interface, ``open_file`` and ``compressed_file`` read plain and compressed files,
   ``descriptors`` limits open files, and ``confinement`` restricts symbolic links.
 - Rotation: ``identity`` defines file keys and positions, ``rotation`` parses names, ``copies`` compares content, and
   ``lineage_finder`` searches for the files of a log.

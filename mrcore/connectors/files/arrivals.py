@@ -39,7 +39,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
-    from mrcore.connectors.files.at_work import ActivePartitions, Partition
+    from mrcore.connectors.files.active_partitions import ActivePartitions, Partition
     from mrcore.connectors.files.lineage import Rules
 
 _NUMBER = re.compile(rb"\.\d{1,5}(?=\.|$)")

@@ -11,10 +11,10 @@ import io
 import pickle
 from typing import NamedTuple
 
-from mrcore.connectors.files.at_work import ActivePartitions
+from mrcore.connectors.files.active_partitions import ActivePartitions
+from mrcore.connectors.files.compressed_file import DecompressorPool
 from mrcore.connectors.files.descriptors import DescriptorPool
 from mrcore.connectors.files.identity import FileStatus, Key, Position, status_of
-from mrcore.connectors.files.packed_file import DecompressorPool
 from mrcore.connectors.files.writers import Writer, WriterDetector
 
 TYPE_CHECKING = False

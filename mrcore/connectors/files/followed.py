@@ -17,8 +17,8 @@ import time
 import msgspec
 from xxhash import xxh3_64_intdigest
 
+from mrcore.connectors.files.active_partitions import ActivePartitions, Partition, StartedPartition
 from mrcore.connectors.files.arrivals import Arrivals, ListedFile
-from mrcore.connectors.files.at_work import ActivePartitions, StartedPartition, Partition
 from mrcore.connectors.files.copies import Match
 from mrcore.connectors.files.cut import path_now
 from mrcore.connectors.files.identity import FileStatus, Key, Position, name_of, not_followed, status_of

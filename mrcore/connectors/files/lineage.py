@@ -19,12 +19,12 @@ from typing import Protocol
 import msgspec
 
 from mrcore.base.config import show_size
+from mrcore.connectors.files.compressed_file import OpenCompressedFile
 from mrcore.connectors.files.copies import Match
 from mrcore.connectors.files.identity import FileStatus, Key, Position, name_of, resolved, status_of
 from mrcore.connectors.files.idle_timer import LONG_AGO_S, IdleTimer
 from mrcore.connectors.files.lineage_finder import LineageFinder, NextFile
 from mrcore.connectors.files.open_file import OpenFile, open_file
-from mrcore.connectors.files.packed_file import OpenCompressedFile
 from mrcore.connectors.files.remount import remounted
 from mrcore.connectors.files.renamed_logs import log_of, open_handle
 from mrcore.connectors.files.rotation import has_log_name, is_rotated_name
@@ -39,8 +39,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing_extensions import Buffer
 
+    from mrcore.connectors.files.compressed_file import DecompressorPool
     from mrcore.connectors.files.descriptors import DescriptorPool
-    from mrcore.connectors.files.packed_file import DecompressorPool
 
 QUIET_S = 0.05
 """A file written within this many seconds is not checked for writers, unless it was renamed."""

@@ -14,7 +14,7 @@ from mrcore.connectors.messages.enumerator import Jumped, Listed, Outage, call_s
 from mrcore.connectors.messages.positions import OffsetPosition, offset_position
 from mrcore.connectors.partitions import Halted, PartitionOpener, PartitionReader
 from mrcore.connectors.source_reader import Messages, ReadStatus
-from mrcore.engine.scan.message_rows import Batch, MessageRows, error_of, dead_letter_of_message, report_tombstones
+from mrcore.engine.scan.message_rows import Batch, MessageRows, dead_letter_of_message, error_of, report_tombstones
 from mrcore.errors import CorruptionError, InputError, MrcoreError, Unavailable, UsageError, shown
 
 TYPE_CHECKING = False

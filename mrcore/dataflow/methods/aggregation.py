@@ -24,11 +24,11 @@ from mrcore.dataflow.expr.placeholders import (
 from mrcore.dataflow.expr.selection import expressions_of, is_bool
 from mrcore.dataflow.methods.column_checks import has_truth_values
 from mrcore.dataflow.methods.row_methods import (
-    split_null_flag,
-    with_parsed_numbers,
     column,
     new_name,
     restore_columns,
+    split_null_flag,
+    with_parsed_numbers,
 )
 from mrcore.engine.aggregates.registry import AGGREGATES, identify
 from mrcore.engine.expr.expression_types import type_of

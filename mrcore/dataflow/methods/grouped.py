@@ -176,7 +176,7 @@ class Grouped(Generic[DatasetT]):
             raise
         if keyed is not None and not self._plan.is_bounded:
             # A stream that mrcore 0.11.0 started needs that release's plan. Its state is not known until the sink is
-            # called, so attach the old plan now; see unbounded/begun_streams.py.
+            # called, so attach the old plan now; see unbounded/resumed_streams.py.
             keywords = [name for name, is_keyword in self._replaced.items() if is_keyword]
             with contextlib.suppress(UsageError):  # if the old plan is invalid, no earlier release can have run it
                 vars(groups.plan)["reading_keys"] = planned(

@@ -23,7 +23,7 @@ from mrcore.dataflow.expr.placeholders import (
 )
 from mrcore.dataflow.expr.selection import is_bool
 from mrcore.dataflow.methods.operand_columns import OperandColumns, as_timestamps, parsed_times
-from mrcore.dataflow.methods.row_methods import with_parsed_numbers, column
+from mrcore.dataflow.methods.row_methods import column, with_parsed_numbers
 from mrcore.engine.analytic.steps import Over, SingleJoin, SortKey, WindowFunction
 from mrcore.engine.expr.expressions import TIMES, Col
 from mrcore.errors import UsageError, type_error

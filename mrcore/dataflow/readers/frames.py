@@ -11,13 +11,13 @@ from typing import Any
 from mrcore.dataflow.arguments import explains_calls
 from mrcore.dataflow.dataset import Dataset
 from mrcore.dataflow.readers.frame_tables import (
-    library_of,
     dict_columns_to_arrow,
-    frame_to_arrow,
-    pandas_to_arrow,
     dict_rows_to_arrow,
-    plan_of_frame,
+    frame_to_arrow,
+    library_of,
     materialize_arrow,
+    pandas_to_arrow,
+    plan_of_frame,
 )
 from mrcore.errors import UsageError
 

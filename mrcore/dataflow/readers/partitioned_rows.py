@@ -14,7 +14,7 @@ from mrcore.dataflow.arguments import explains_calls
 from mrcore.dataflow.dataset import Dataset
 from mrcore.dataflow.expr.expressions import Expr
 from mrcore.dataflow.expr.placeholders import placeholders_in
-from mrcore.formats.discovery.paths import with_options_of, options_of
+from mrcore.formats.discovery.paths import options_of, with_options_of
 from mrcore.plan.partition_filter import conditions_on, filtered_table, partition_table
 from mrcore.plan.reader_flags import naming_arguments
 

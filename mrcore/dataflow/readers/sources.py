@@ -588,7 +588,7 @@ def _copy_open_file(source: Any, reader: Reader, *, follow: bool) -> Paths | Non
 
 def _columnar(paths: Paths, name: str, schema: Schema | None, **options: Any) -> Dataset[Any]:
     """Returns the dataset of a columnar format, with the options of :func:`mrcore.formats.row_form.columnar_form`."""
-    from mrcore.executors.local.asking import find_columns
+    from mrcore.executors.local.file_inspection import find_columns
     from mrcore.formats.row_form import columnar_form
     from mrcore.plan.tables import columnar_table
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.connectors.sinks import StreamSink
-from mrcore.dataflow.arguments import Path, require_function, path_of
+from mrcore.dataflow.arguments import Path, path_of, require_function
 from mrcore.dataflow.external_sinks import sink_for, staged_write
 from mrcore.dataflow.sink import Sink, in_memory
 from mrcore.engine.column_names import BOUNDS
@@ -66,7 +66,7 @@ class View(NamedTuple):
         Raises:
             UsageError: the elements have no key, or an argument of the view is invalid.
         """
-        from mrcore.streaming.sinks.served_end import ServedEnd
+        from mrcore.streaming.sinks.served_sink import ServedEnd
         from mrcore.streaming.view.view import ViewEnd
         from mrcore.windowing.times import parse_duration
 
@@ -167,8 +167,8 @@ class ForEachEpoch(NamedTuple):
         Raises:
             UsageError: the function is a generator or async, so calling it would do nothing.
         """
-        from mrcore.streaming.sinks.external_end import ExternalEnd
-        from mrcore.streaming.sinks.function_end import EpochFunction
+        from mrcore.streaming.sinks.external_sink import ExternalEnd
+        from mrcore.streaming.sinks.function_sink import EpochFunction
 
         function = require_function("ForEachEpoch", self.function)
         if any(is_lazy(function) for is_lazy in (iscoroutinefunction, isgeneratorfunction, isasyncgenfunction)):

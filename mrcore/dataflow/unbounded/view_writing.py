@@ -16,7 +16,7 @@ from mrcore.plan.properties import columns_of, element_type
 from mrcore.runtime.sinks.places import sink_at
 from mrcore.storage.outputs.key_file import records_of_part
 from mrcore.streaming.planner import view_forms
-from mrcore.streaming.planner.begun_folding import with_original_folding
+from mrcore.streaming.planner.legacy_folding import with_original_folding
 from mrcore.streaming.runner.state_folder import read_stored_identity
 from mrcore.streaming.view.view_records import records_of_pairs, records_of_rows
 from mrcore.views.documents import CutNote

@@ -19,7 +19,7 @@ from mrcore.wire.driver_messages import (
 )
 from mrcore.wire.greetings import Role
 from mrcore.wire.handshake import is_rejection
-from mrcore.wire.led_by import NO_LEADER_MESSAGE, LedBy
+from mrcore.wire.leader_redirect import NO_LEADER_MESSAGE, LedBy
 from mrcore.wire.payloads import UnknownMessage
 
 TYPE_CHECKING = False

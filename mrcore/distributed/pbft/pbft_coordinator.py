@@ -24,7 +24,7 @@ from mrcore.distributed.coordinator.blob_copies import BlobCopies
 from mrcore.distributed.coordinator.replicated import ReplicatedCoordinator
 from mrcore.distributed.coordinator.state_folder import PBFT
 from mrcore.distributed.pbft.client_sessions import ClientSessions
-from mrcore.distributed.pbft.clients import is_coordinator, key_of_client, number_of_coordinator, identity_statement
+from mrcore.distributed.pbft.clients import identity_statement, is_coordinator, key_of_client, number_of_coordinator
 from mrcore.distributed.pbft.cluster_machine import AWAY_NS, ClusterMachine, Facts
 from mrcore.distributed.pbft.membership import decode_membership
 from mrcore.distributed.pbft.pbft_disk import PbftDisk, open_disk

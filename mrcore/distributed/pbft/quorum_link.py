@@ -16,7 +16,7 @@ import msgspec
 from mrcore.cluster.pbft.client import PbftClient
 from mrcore.cluster.pbft.config import PbftConfig
 from mrcore.cluster.pbft.messages import decode, encode
-from mrcore.distributed.pbft.clients import subscription_statement, name_of_client, identity_statement
+from mrcore.distributed.pbft.clients import identity_statement, name_of_client, subscription_statement
 from mrcore.distributed.pbft.membership import certificate, decode_membership
 from mrcore.distributed.pbft.quorum_connection import QuorumConnection
 from mrcore.distributed.pbft.quorum_files import NEVER, QuorumFiles, QuorumProofs

@@ -8,7 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 from mrcore.net.process_clock import process_clock
-from mrcore.wire.led_by import LedBy
+from mrcore.wire.leader_redirect import LedBy
 from mrcore.wire.stamped_frames import StampedFrames
 
 TYPE_CHECKING = False

@@ -24,7 +24,7 @@ from mrcore.wire import cluster_messages as wire
 from mrcore.wire.cluster_fields import HeldFile, RunningAttempt
 from mrcore.wire.cluster_messages import FROM_COORDINATOR, FROM_COORDINATOR_BYTES_MAX, FROM_WORKER
 from mrcore.wire.greetings import Role
-from mrcore.wire.led_by import NO_LEADER_MESSAGE, LedBy
+from mrcore.wire.leader_redirect import NO_LEADER_MESSAGE, LedBy
 from mrcore.wire.payloads import UnknownMessage
 from mrcore.wire.worker_lease import WorkerLease
 
@@ -32,7 +32,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from mrcore.distributed.worker.told_counts import HeartbeatCounts
+    from mrcore.distributed.worker.heartbeat_counts import HeartbeatCounts
     from mrcore.net.addresses import Address
     from mrcore.net.event_loop import EventLoop
     from mrcore.net.greeting import AuthenticatedConnection

@@ -34,15 +34,15 @@ from mrcore.distributed.members.worker_member import WorkerMember
 from mrcore.distributed.sent_modules import as_on_driver
 from mrcore.distributed.worker.coordinator_link import Facts
 from mrcore.distributed.worker.copies import OutputCopies
+from mrcore.distributed.worker.heartbeat_counts import HeartbeatCounts
 from mrcore.distributed.worker.held_outputs import HeldOutputs
 from mrcore.distributed.worker.input_lists import InputLists
 from mrcore.distributed.worker.job_attempts import JobAttempts
-from mrcore.distributed.worker.job_here import JobHere
 from mrcore.distributed.worker.place import Place
 from mrcore.distributed.worker.printed import PrintedLogs
 from mrcore.distributed.worker.removal import Removal
 from mrcore.distributed.worker.step_contexts import StepContextCache
-from mrcore.distributed.worker.told_counts import HeartbeatCounts
+from mrcore.distributed.worker.worker_job import JobHere
 from mrcore.errors import MrcoreError, class_name, shown
 from mrcore.executors.attempt_runner import classify_failure
 from mrcore.executors.job_events import Watcher

@@ -10,7 +10,7 @@ import itertools
 import os
 
 from mrcore.engine.parts import Part, open_part
-from mrcore.storage.outputs.part_list import FolderPart, listed_part_path, encode_list, part_name
+from mrcore.storage.outputs.part_list import FolderPart, encode_list, listed_part_path, part_name
 from mrcore.storage.outputs.partfile import PartWriter
 
 TYPE_CHECKING = False

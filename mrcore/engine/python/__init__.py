@@ -5,8 +5,8 @@ Start with ``text_records`` (input), ``user_code`` (error handling) and ``collec
 - Input: ``batches``, ``row_feed``, ``row_batches``, ``program_input`` and ``record_progress``; for
   ``map_partitions()``, ``partition_steps`` and ``scan_thread``.
 - Output: ``python_output``, ``row_output``, ``passed_arrays``, ``literals``, ``column_types`` and ``divide_task``.
-- Combiners and reducers: ``spelled_sums``, ``verification`` and ``secondary_sort``.
-- Errors: ``user_remedies`` and ``letter_text``.
+- Combiners and reducers: ``sum_detection``, ``verification`` and ``secondary_sort``.
+- Errors: ``user_remedies`` and ``dead_letter_text``.
 - Identity of code: ``fingerprint``, ``code_copies``, ``local_definitions`` and ``libraries``.
 - Global state: ``trial_state`` and ``task_globals``.
 

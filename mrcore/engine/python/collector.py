@@ -25,7 +25,7 @@ from mrcore.engine.aggregates.function_aggregates import Aggregate, Reduce
 from mrcore.engine.aggregates.list_aggregates import Collect
 from mrcore.engine.aggregates.value_aggregates import Quantile
 from mrcore.engine.operators.program import Shuffle
-from mrcore.engine.python.spelled_sums import is_addition, is_group_sum
+from mrcore.engine.python.sum_detection import is_addition, is_group_sum
 from mrcore.engine.python.user_code import UserErrors, exit_if_forked, raised_by_us, report_second_loop, shown_value
 from mrcore.engine.python.verification import is_verifiable, verify_and_fold
 from mrcore.engine.text.combiner import BUFFER_BYTES, BYPASS_RATIO, TABLE_BYTES

@@ -92,7 +92,7 @@ class Grouper:
     """Aggregates the rows of a map task into sorted runs. It is reused for consecutive tasks.
 
     Args:
-        scheme: the parameters; ``memory`` is at least :func:`mrcore.engine.least_memory.grouper_least`.
+        scheme: the parameters; ``memory`` is at least :func:`mrcore.engine.minimum_memory.grouper_least`.
     """
 
     def __init__(self, scheme: GroupScheme) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from mrcore.base.findings import now_reading
 from mrcore.engine.operators.row_spec import Lookup, columns_after
 from mrcore.engine.parts import open_part
-from mrcore.engine.rows.broadcast_tables import table_of, build_side_too_large
+from mrcore.engine.rows.broadcast_tables import build_side_too_large, table_of
 from mrcore.engine.rows.failing_rows import FailingRowSkipper
 from mrcore.engine.rows.row_pipeline import memory_of_ids, pipeline_of, tables_of
 from mrcore.engine.scan.row_reader import held_by_reader, reader_of

@@ -3,7 +3,7 @@
 :mod:`mrcore.formats` defines the file formats themselves, and :mod:`mrcore.engine.rows` processes the batches. Start
 with ``row_reader``, which chooses a reader, and ``text_rows``, which defines the readers' interface.
 
-- Planning splits: ``splits``, ``packed_splits`` (compressed files) and ``parquet_splits``.
+- Planning splits: ``splits``, ``compressed_splits`` (compressed files) and ``parquet_splits``.
 - Rows of text: ``text_rows``, with ``csv_rows``, ``json_rows`` and ``line_rows`` for each format. ``row_boundaries``
   and ``boundary_task`` find where CSV rows start, and ``csv_pieces`` parses CSV incrementally.
 - Columnar files: ``parquet_rows``, ``parquet_columns`` and ``nested_columns`` (the native scan), ``table_rows``

@@ -9,7 +9,7 @@ import msgspec
 from mrcore.base.findings import Kind, report
 from mrcore.engine.column_names import HIDDEN
 from mrcore.errors import BadRecordError, InputError, did_you_mean, shown
-from mrcore.formats.csv.csv_header import Header, fill_row, delimiter_hint, read_header, reader_of
+from mrcore.formats.csv.csv_header import Header, delimiter_hint, fill_row, read_header, reader_of
 from mrcore.formats.row_form import NUMBERS, Column
 from mrcore.formats.schemas.time_formats import TIMES, formats_of, remedy_for_time
 from mrcore.kernels.formats.csv import EXACT, GAPS, GUESSED, SHORTEST, CsvReader

@@ -15,8 +15,8 @@ from mrcore.engine.scan.message_rows import (
     Batch,
     Fault,
     MessageRows,
-    error_of,
     dead_letter_of_message,
+    error_of,
     report_tombstones,
 )
 from mrcore.engine.scan.row_faults import ROW_SHARE

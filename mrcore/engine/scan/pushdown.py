@@ -27,7 +27,7 @@ from typing import NamedTuple
 from mrcore.engine.expr.expression_types import typed
 from mrcore.engine.expr.expressions import LET, Call, Col, Expression, Lit, columns_in, compact, fold
 from mrcore.engine.expr.predicates import conjunction, conjuncts
-from mrcore.engine.operators.row_spec import Lookup, Select, Where, prune, apply_to_schema
+from mrcore.engine.operators.row_spec import Lookup, Select, Where, apply_to_schema, prune
 from mrcore.engine.operators.row_steps import CompiledSteps, RowProgram
 from mrcore.engine.scan.pruning import is_always_true, renamed
 from mrcore.formats.parquet.parquet_statistics import integer_bounds

@@ -15,7 +15,7 @@ from itertools import accumulate
 from msgspec.structs import replace
 
 from mrcore.base.config import TAPER
-from mrcore.engine.scan.packed_splits import equal_pieces_of, pieces_of
+from mrcore.engine.scan.compressed_splits import equal_pieces_of, pieces_of
 from mrcore.engine.spec import Span
 from mrcore.formats.discovery.inputs import SNIFF_FILE_BYTES_MIN, Input
 from mrcore.storage.inputs.remote_files import find_remote
@@ -24,7 +24,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Sequence
 
-    from mrcore.formats.codecs.packed_blocks import Entry
+    from mrcore.formats.codecs.compressed_blocks import Entry
 
 FILES_MAX = 20_000
 """The maximum number of files in one split, because their names are sent in the task spec."""

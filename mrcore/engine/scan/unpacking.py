@@ -3,8 +3,8 @@
 There are three cases:
 
 - A task that reads a whole file sequentially decompresses it on the fly (:mod:`mrcore.engine.scan.decompressed_text`).
-- A task that reads part of a large seekable file (:mod:`mrcore.formats.codecs.packed_blocks`) decompresses that part
-  into a temporary file.
+- A task that reads part of a large seekable file (:mod:`mrcore.formats.codecs.compressed_blocks`) decompresses that
+  part into a temporary file.
 - Any other large file is split into pieces (:mod:`mrcore.engine.scan.pieces`), which the driver writes into the job's
   directory while tasks read them (:mod:`mrcore.runtime.stages.unpacker`). A piece is removed when its task finishes. If
   it is needed again, or the driver failed to write it, the task recreates it. In the latter case the task hits the same
@@ -31,7 +31,7 @@ from mrcore.formats.row_form import Columnar
 from mrcore.storage.filesystem.files import is_file_locked, open_above_stdio, reading, writing
 from mrcore.storage.inputs.mapped import MAP_MIN, open_input, read_unchanged, sample
 from mrcore.storage.inputs.remote_files import VIRTUAL, is_object
-from mrcore.storage.inputs.streams import memory_file, already_read_error
+from mrcore.storage.inputs.streams import already_read_error, memory_file
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -108,7 +108,7 @@ class Combiner:
     """Counts tokens, and writes the counts into a run file.
 
     Args:
-        scheme: the parameters; ``memory`` is at least :func:`mrcore.engine.least_memory.combiner_least`.
+        scheme: the parameters; ``memory`` is at least :func:`mrcore.engine.minimum_memory.combiner_least`.
     """
 
     key_share = GIANT_SHARE + 1  # one share more, because the text of a stream is held too

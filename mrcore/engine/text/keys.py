@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from mrcore.engine.least_memory import EXPANDED_BYTES
+from mrcore.engine.minimum_memory import EXPANDED_BYTES
 from mrcore.engine.text.combiner import TokenTooLong
 from mrcore.formats.text.key_extraction import REGEX, KeyExtraction
 from mrcore.kernels.shuffle.combiner import CountTable

@@ -7,8 +7,8 @@ Start with :mod:`mrcore.engine.udf.pickling`, which dumps and loads a job's prog
 - State that the tasks of a job share: :mod:`mrcore.engine.udf.definitions` in the driver,
   :mod:`mrcore.engine.udf.loaded_definitions` and :mod:`mrcore.engine.udf.user_main` in the workers, and
   :mod:`mrcore.engine.udf.interpreter_settings`.
-- The user's source files: :mod:`mrcore.engine.udf.job_file` runs JOB.py, :mod:`mrcore.engine.udf.beside` imports the
-  modules next to it, :mod:`mrcore.engine.udf.later_imports` finds imports inside functions,
+- The user's source files: :mod:`mrcore.engine.udf.job_file` runs JOB.py, :mod:`mrcore.engine.udf.sibling_imports`
+  imports the modules next to it, :mod:`mrcore.engine.udf.later_imports` finds imports inside functions,
   :mod:`mrcore.engine.udf.module_files` verifies checksums, and :mod:`mrcore.engine.udf.installed` distinguishes user
   modules from libraries.
 - Hashing values for fingerprints: :mod:`mrcore.engine.udf.canonical`.

@@ -39,8 +39,8 @@ from mrcore.engine.udf.user_main import (
     define_sentinel,
     fill_class,
     fill_function,
-    lookup_qualified_name,
     is_of_main,
+    lookup_qualified_name,
     token_of,
 )
 

@@ -23,7 +23,7 @@ from xxhash import xxh3_128
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.flag_pickles import repair_flag_pickles
-from mrcore.engine.udf.beside import set_up, with_own_imports
+from mrcore.engine.udf.sibling_imports import set_up, with_own_imports
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ class JobFile(NamedTuple):
     source: bytes
     arguments: tuple[str, ...]  # sys.argv while the file runs
     folder: str = ""  # the directory whose modules it may import
-    # The modules in that directory that shadow another module; see mrcore.engine.udf.beside.
+    # The modules in that directory that shadow another module; see mrcore.engine.udf.sibling_imports.
     shadowing: tuple[str, ...] = ()
 
 

@@ -13,8 +13,8 @@ from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 
 from xxhash import xxh3_128_hexdigest
 
-from mrcore.engine.udf.beside import with_own_imports
 from mrcore.engine.udf.installed import is_installed
+from mrcore.engine.udf.sibling_imports import with_own_imports
 from mrcore.errors import InputError, SerializationError, shown
 from mrcore.storage.filesystem.files import absolute_import_path
 from mrcore.storage.inputs.source_file import read_source

@@ -6,6 +6,6 @@ It supplies the processes, sockets and event loop that :mod:`mrcore.executors.co
 - Steps: ``step_tasks`` (specs and results), ``attempt_reports`` (events) and ``outputs`` (files).
 - Processes: ``local_supply`` and ``worker_slot`` (the workers of one job), ``pool`` (idle workers between jobs) and
   ``dedicated_workers`` (for streams).
-- Start-up latency: ``early`` (starts workers during planning) and :mod:`mrcore.executors.local.asking` (keeps pyarrow
-  out of the driver).
+- Start-up latency: ``early`` (starts workers during planning) and :mod:`mrcore.executors.local.file_inspection` (keeps
+  pyarrow out of the driver).
 """

@@ -4,7 +4,7 @@ The compressed bytes therefore depend only on the text, not on the pieces in whi
 different ranges of one text. Decompressors for all these formats read concatenated members as one text.
 
 gzip is written as BGZF (SAM/BAM Format Specification, section 4.1), and zstd frames state their size, so that all
-workers can read such a file (:mod:`mrcore.formats.codecs.packed_blocks`). gzip always comes from libdeflate, which
+workers can read such a file (:mod:`mrcore.formats.codecs.compressed_blocks`). gzip always comes from libdeflate, which
 writes the same bytes on every processor.
 """
 

@@ -20,8 +20,8 @@ from mrcore.base.extras import install_advice
 from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BadRecordError, BudgetError, InputError, MrcoreError, shown
 from mrcore.formats.codecs.compressed import (
-    RAW_BYTES_OPTION,
     HEAD_BYTES,
+    RAW_BYTES_OPTION,
     READABLE,
     RECODED,
     UNICODE,

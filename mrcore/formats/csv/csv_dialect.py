@@ -19,7 +19,7 @@ from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BadRecordError, UsageError, shown
 from mrcore.formats.codecs.compressed import has_compressed_suffix
 from mrcore.formats.codecs.decompression import CR_LINES
-from mrcore.formats.csv.csv_header import Split, offset_after_lines, header_in, reader_of, sep_line
+from mrcore.formats.csv.csv_header import Split, header_in, offset_after_lines, reader_of, sep_line
 from mrcore.formats.csv.csv_layout import Layout, find_delimiter, find_layout
 from mrcore.formats.csv.csv_records import first_lines
 from mrcore.formats.row_form import BOM, Csv

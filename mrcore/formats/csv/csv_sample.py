@@ -12,7 +12,7 @@ import operator
 import re
 
 from mrcore.errors import UsageError, did_you_mean
-from mrcore.formats.csv.csv_header import Header, fill_row, delimiter_hint, reader_of
+from mrcore.formats.csv.csv_header import Header, delimiter_hint, fill_row, reader_of
 from mrcore.formats.row_form import Column, check_type
 from mrcore.kernels.formats.csv import IS_CODE, IS_FLOAT, IS_INT, IS_LONG, IS_MISSING, IS_NOT_FINITE, IS_PADDED, IS_TEXT
 from mrcore.kernels.values.columns import Columns

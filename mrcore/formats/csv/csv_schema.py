@@ -28,7 +28,7 @@ from mrcore.formats.csv.csv_dialect import (
     show_dialect,
     with_detected,
 )
-from mrcore.formats.csv.csv_header import HEADER_BYTES, Header, delimiter_option, header_in, delimiter_hint, read_header
+from mrcore.formats.csv.csv_header import HEADER_BYTES, Header, delimiter_hint, delimiter_option, header_in, read_header
 from mrcore.formats.csv.csv_sample import Sample
 from mrcore.formats.csv.csv_separators import (
     Separators,
@@ -43,7 +43,7 @@ from mrcore.formats.discovery.inputs import OUTPUT_MANIFEST, sampled
 from mrcore.formats.row_form import BOM, Column
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import open_input, show_input
-from mrcore.storage.inputs.remote_files import sidecar_file_exists, read_at
+from mrcore.storage.inputs.remote_files import read_at, sidecar_file_exists
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -25,7 +25,7 @@ from mrcore.errors import InputError, shown
 from mrcore.storage.epochs.replaced import CURRENT
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import open_input
-from mrcore.storage.inputs.remote_files import sidecar_file_exists, read_at, size_of
+from mrcore.storage.inputs.remote_files import read_at, sidecar_file_exists, size_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -49,14 +49,14 @@ from mrcore.storage.inputs.mapped import (
 )
 from mrcore.storage.inputs.remote_files import (
     check_remote,
-    reject_relative_host_path,
     expect_samples,
     find_remote,
-    split_host_path,
     is_remote,
     list_remote_files,
     read_at,
+    reject_relative_host_path,
     remember_object,
+    split_host_path,
 )
 from mrcore.storage.outputs.manifest import REPORTS
 

@@ -17,7 +17,7 @@ import struct
 from typing import Any
 
 from mrcore.errors import BadRecordError
-from mrcore.formats.arrow.arrow_leaves import transform_batch_leaves, transform_schema_leaves, leaf_types
+from mrcore.formats.arrow.arrow_leaves import leaf_types, transform_batch_leaves, transform_schema_leaves
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import interval_type
 from mrcore.formats.parquet.parquet_schema import CONVERTED_INTERVAL

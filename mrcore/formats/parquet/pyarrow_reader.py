@@ -16,9 +16,9 @@ from mrcore.formats.arrow.arrow_arrays import (
     typed_array,
 )
 from mrcore.formats.arrow.arrow_leaves import (
+    leaf_types,
     transform_batch_leaves,
     transform_schema_leaves,
-    leaf_types,
     value_types,
     values_at,
 )

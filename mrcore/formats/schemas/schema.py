@@ -17,7 +17,7 @@ import re
 
 import msgspec
 
-from mrcore.base.urls import is_url, fspath_or_url
+from mrcore.base.urls import fspath_or_url, is_url
 from mrcore.errors import UsageError, shown
 from mrcore.formats.discovery.paths import Paths
 from mrcore.formats.row_form import WIDE_TYPES, Column, check_type

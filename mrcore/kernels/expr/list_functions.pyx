@@ -53,7 +53,7 @@ def list_error(int fault, str text not None, str kind="", index=0, str of=""):
         "cast": "cast to another type, or leave such rows out",
         "field": "state the field's type where the JSON is read, as in types={'items.price': float}, or 'json' for any",
     }.get(of, "state the type of the list's elements, as with cast(list[float]), or cast(list[object]) for any values")
-    # mrcore.runtime.misfits recognizes this error by its text.
+    # mrcore.runtime.schema_mismatch recognizes this error by its text.
     return OverflowError(f"an element that does not fit type {kind}: {text}: {remedy}")
 
 

@@ -30,8 +30,8 @@ from mrcore.engine.operators.row_spec import (
     Lookup,
     Select,
     Where,
-    columns_after,
     apply_to_schema,
+    columns_after,
     with_last_named,
 )
 from mrcore.formats.arrow.arrow_types import LIST_OF, TEXT, is_text_in_output

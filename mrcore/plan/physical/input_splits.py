@@ -15,7 +15,7 @@ from mrcore.engine.spec import Span
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.formats.codecs.compressed import HEAD_BYTES, UNICODE
 from mrcore.formats.discovery.content import check_rows_are_text, packing_of_rows
-from mrcore.formats.discovery.inputs import EXPANSION, SNIFF_FILE_BYTES_MIN, RECODED, STREAM, Input, find_inputs
+from mrcore.formats.discovery.inputs import EXPANSION, RECODED, SNIFF_FILE_BYTES_MIN, STREAM, Input, find_inputs
 from mrcore.formats.discovery.paths import Operands, messages_of, options_of
 from mrcore.formats.row_form import Columnar, Csv, Parquet, file_format
 from mrcore.plan.physical.scan_conditions import conditions_on
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
-    from mrcore.formats.codecs.packed_blocks import Entry
+    from mrcore.formats.codecs.compressed_blocks import Entry
     from mrcore.formats.discovery.growing import Snapshots
     from mrcore.plan.options import Options
     from mrcore.plan.physical.parquet_scans import ParquetScan
@@ -281,7 +281,7 @@ def split_inputs(
         return not isinstance(files.form, Csv) and not is_recoded
 
     def entries_of(source: Input) -> Sequence[Entry]:
-        from mrcore.formats.codecs.packed_blocks import find_entries
+        from mrcore.formats.codecs.compressed_blocks import find_entries
 
         return find_entries(source) if has_entries(source) else ()
 

@@ -135,7 +135,7 @@ class Objects(Operator, msgspec.Struct, frozen=True):
 class StoredPart(msgspec.Struct, frozen=True):
     """A file of a cached dataset: text, a column file, or a run file with ``partitions`` partitions.
 
-    The other fields are those of :class:`mrcore.runtime.stages.left_parts.MaterializedPart`.
+    The other fields are those of :class:`mrcore.runtime.stages.stage_outputs.MaterializedPart`.
     """
 
     path: bytes

@@ -14,7 +14,7 @@ from __future__ import annotations
 from mrcore import resources
 from mrcore.base import config
 from mrcore.base.tuples import NamedTuple
-from mrcore.engine.least_memory import (
+from mrcore.engine.minimum_memory import (
     UPLOAD_BYTES,
     with_read_ahead,
 )

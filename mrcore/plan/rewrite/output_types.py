@@ -19,8 +19,8 @@ from mrcore.formats.arrow.arrow_types import (
     PLAIN,
     STORED,
     TEXT,
-    is_valid_output_type,
     is_formatted_as_text,
+    is_valid_output_type,
     name_of,
     output_type,
 )

@@ -9,7 +9,7 @@ from mrcore.engine.operators import row_spec
 from mrcore.engine.operators.row_spec import RowStep
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node, walk
-from mrcore.plan.properties import producer_of, partitioned_by
+from mrcore.plan.properties import partitioned_by, producer_of
 from mrcore.plan.rewrite.limits import push_limit
 from mrcore.plan.rewrite.row_columns import state_columns
 from mrcore.plan.rewrite.samples import place_samples

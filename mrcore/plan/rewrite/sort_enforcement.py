@@ -21,9 +21,9 @@ from mrcore.plan.nodes import Node
 from mrcore.plan.ordering import (
     Required,
     delivered_order,
+    depends_on_arrival_order,
     required_of_inputs,
     required_orders,
-    depends_on_arrival_order,
 )
 from mrcore.plan.properties import columns_of, has_all_columns, is_native
 

@@ -14,9 +14,9 @@ from mrcore.plan import nodes
 from mrcore.plan.clocks import is_window, select_known_columns
 from mrcore.plan.properties import (
     below_native_steps,
+    can_group_materialized_rows,
     can_materialize,
     columns_of,
-    can_group_materialized_rows,
     has_all_columns,
     schema_of,
 )

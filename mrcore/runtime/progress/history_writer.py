@@ -26,7 +26,7 @@ from mrcore.executors.local.worker_slot import JobRecorder
 from mrcore.net.process_clock import process_clock
 from mrcore.plan.options import ClusterPlace
 from mrcore.runtime.progress.usage import Usage
-from mrcore.runtime.trace.context import is_sampled, resource_attributes_from_env, is_collector_configured
+from mrcore.runtime.trace.context import is_collector_configured, is_sampled, resource_attributes_from_env
 from mrcore.storage.job_history.history_files import new_id
 
 TYPE_CHECKING = False

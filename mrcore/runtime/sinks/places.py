@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from mrcore.base.urls import checked_url, is_url, fspath_or_url
+from mrcore.base.urls import checked_url, fspath_or_url, is_url
 from mrcore.errors import UsageError
 from mrcore.runtime.sinks.names import parts_sink, single_sink
 from mrcore.runtime.sinks.spelling import PYTHON

@@ -29,13 +29,13 @@ from mrcore.engine.spec import TaskResult
 from mrcore.engine.store_tasks import upload_part
 from mrcore.errors import MrcoreError, OutputExistsError, StoreUnavailableError, reason, shown
 from mrcore.formats.discovery.inputs import OUTPUT_SIGNS
-from mrcore.runtime.sinks.directory import METADATA_FILE_NAMES, check_flags, build_metadata_files
+from mrcore.runtime.sinks.directory import METADATA_FILE_NAMES, build_metadata_files, check_flags
 from mrcore.runtime.sinks.part_names import with_names
 from mrcore.runtime.sinks.store_commit import (
-    PENDING_MANIFEST,
     MANIFEST,
     MARKER,
     MARKER_TEXT,
+    PENDING_MANIFEST,
     SUCCESS,
     StoreCommit,
     check_copy,

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from mrcore.plan.physical.outputs import Lines, Records
 from mrcore.runtime.sinks.group import resumable
-from mrcore.runtime.stages.left_parts import remove_file
+from mrcore.runtime.stages.stage_outputs import remove_file
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

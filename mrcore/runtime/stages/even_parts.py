@@ -10,7 +10,7 @@ import os
 
 from mrcore.engine.spec import DivideElements, Elements, ElementSource, PartWrite, TaskSpec
 from mrcore.executors.base import Step
-from mrcore.runtime.stages.left_parts import MaterializedPart
+from mrcore.runtime.stages.stage_outputs import MaterializedPart
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ from mrcore.formats.discovery.inputs import Input
 from mrcore.formats.row_form import TextLines, file_format
 from mrcore.plan.physical.scans import Files
 from mrcore.plan.physical.sizing import size_intermediate
-from mrcore.runtime.stages.left_parts import MaterializedPart, span_of
+from mrcore.runtime.stages.stage_outputs import MaterializedPart, span_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

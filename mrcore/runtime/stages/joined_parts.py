@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from mrcore.engine.spec import NO_DOCUMENT, CopyText, PartWrite, Span, TaskSpec, TextSource
 from mrcore.executors.base import Step
-from mrcore.runtime.stages.left_parts import ranges_of
+from mrcore.runtime.stages.stage_outputs import ranges_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -3,7 +3,7 @@
 The handling depends only on what the stage emits and on the kind of its parts, not on the code that wrote them:
 
 ==========================  ===========================================  =========================================
-parts                       in a final stage (:mod:`.delivery`)          for later stages (:mod:`.left_parts`)
+parts                       in a final stage (:mod:`.delivery`)          for later stages (:mod:`.stage_outputs`)
 ==========================  ===========================================  =========================================
 shuffle run files                                                        kept
 partial counts              summed
@@ -24,7 +24,7 @@ import itertools
 
 from mrcore.engine.spec import PartWrite, ShuffleWrite
 from mrcore.plan.physical.outputs import ElementParts, Elements, Number, RowSlice, Top
-from mrcore.runtime.stages.left_parts import MaterializedPart, materialized_part, remove_file, run_parts
+from mrcore.runtime.stages.stage_outputs import MaterializedPart, materialized_part, remove_file, run_parts
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.spec import TaskResult
-    from mrcore.runtime.stages.left_parts import MaterializedPart
+    from mrcore.runtime.stages.stage_outputs import MaterializedPart
 
 
 def key_type_of(runs: Sequence[MaterializedPart], maps: Sequence[TaskResult]) -> str:

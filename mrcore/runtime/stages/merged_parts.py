@@ -17,8 +17,8 @@ from mrcore.engine.spec import MergeLines, PartWrite, RunSource, TaskSpec
 from mrcore.engine.value_pickles import loads
 from mrcore.executors.base import Step
 from mrcore.kernels.python.output import elements_of, first_elements, lines_of, put_typed
-from mrcore.runtime.stages.left_parts import MaterializedPart, remove_file
 from mrcore.runtime.stages.reduce_ranges import ALL_COLUMNS, choose_ranges, samples_for
+from mrcore.runtime.stages.stage_outputs import MaterializedPart, remove_file
 from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 
 TYPE_CHECKING = False

@@ -10,8 +10,8 @@ from mrcore.engine.operators.row_spec import Lookup, Select, Where, columns_afte
 from mrcore.engine.spec import RowSource
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.plan.selectivity import selectivity
-from mrcore.runtime.stages.left_parts import spans_of
-from mrcore.runtime.stages.left_splits import equal_splits
+from mrcore.runtime.stages.materialized_splits import equal_splits
+from mrcore.runtime.stages.stage_outputs import spans_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Span
     from mrcore.formats.row_form import Column
     from mrcore.plan.table_statistics import Bounds, TableStatistics
-    from mrcore.runtime.stages.left_parts import MaterializedPart
+    from mrcore.runtime.stages.stage_outputs import MaterializedPart
     from mrcore.runtime.stages.table_steps import Table
 
 VALUE_BYTES = 8  # the assumed size of one value, as in ``MaterializedPart.raw_bytes``

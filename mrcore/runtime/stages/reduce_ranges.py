@@ -47,8 +47,8 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import KeySample, Target, TaskResult, TaskSpec
     from mrcore.executors.base import Step
-    from mrcore.runtime.stages.left_parts import MaterializedPart
     from mrcore.runtime.stages.runner import StageTasks
+    from mrcore.runtime.stages.stage_outputs import MaterializedPart
     from mrcore.runtime.stages.stage_steps import StageSteps
 
     Take = Callable[[TaskResult], None]

@@ -20,7 +20,7 @@ from mrcore.executors.base import Step
 from mrcore.formats.row_form import ColumnFiles, Parquet
 from mrcore.plan.physical.partitions import has_visible_parts
 from mrcore.plan.physical.scans import MaterializedRows, Rows
-from mrcore.runtime.stages.left_parts import MaterializedPart, materialized_part, span_of
+from mrcore.runtime.stages.stage_outputs import MaterializedPart, materialized_part, span_of
 from mrcore.storage.intermediate.column_slices import rows_within
 
 TYPE_CHECKING = False

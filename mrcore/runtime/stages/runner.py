@@ -21,9 +21,9 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.spec import Target, TaskResult, TaskSpec
-    from mrcore.runtime.stages.left_parts import MaterializedPart
     from mrcore.runtime.stages.plan_files import PlanFiles
     from mrcore.runtime.stages.reduce_ranges import Reduced
+    from mrcore.runtime.stages.stage_outputs import MaterializedPart
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 QUIET_PYTHON_ROWS_MAX = 1_000_000  # if more rows of a stage fall back to Python, which takes seconds, a note is shown

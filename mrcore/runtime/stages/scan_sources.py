@@ -10,7 +10,7 @@ from mrcore.engine.spec import NO_DOCUMENT, Elements, ElementSource, RowSource, 
 from mrcore.formats.row_form import Columnar, JsonLines
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import MaterializedRows, Output, Rows, RowsInParts, Stored, Text
-from mrcore.runtime.stages.left_parts import span_of
+from mrcore.runtime.stages.stage_outputs import span_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from mrcore.plan.physical.scans import StoredPart
     from mrcore.plan.physical.stages import Source
-    from mrcore.runtime.stages.left_parts import MaterializedPart
+    from mrcore.runtime.stages.stage_outputs import MaterializedPart
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 
@@ -74,7 +74,7 @@ def row_sources(steps: StageSteps, index: int, number: int) -> list[RowSource]:
     if isinstance(read, Rows):
         rows = replace(rows, where=conditions_on(stage, source), sample=read.sample)
         return [replace(rows, spans=spans) for spans in steps.sizing.splits[index, number].tasks]
-    from mrcore.runtime.stages.left_splits import even_ranges, split_rows
+    from mrcore.runtime.stages.materialized_splits import even_ranges, split_rows
 
     parts = steps.left.read_by(index, read.stage)
     if isinstance(read, RowsInParts):
@@ -131,7 +131,7 @@ def _element_sources(
         return [
             ElementSource((Elements(name, partition),)) for name, part in parts for partition in range(part.partitions)
         ]
-    from mrcore.runtime.stages.left_splits import split_materialized_lines
+    from mrcore.runtime.stages.materialized_splits import split_materialized_lines
 
     files = [Span(name, 0, part.size, part.size, NO_DOCUMENT, raw=True) for name, part in parts]
     spans = split_materialized_lines(files, steps.graph, index, source, steps.sizing.slots)

@@ -31,7 +31,7 @@ from mrcore.formats.codecs.compression import compressed
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.text.text_options import TextOptions
 from mrcore.runtime.stages.joined_parts import compressed_range_bytes, compression_specs, spans_of_pieces
-from mrcore.runtime.stages.left_parts import ranges_of, remove_file
+from mrcore.runtime.stages.stage_outputs import ranges_of, remove_file
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import open_input
 

@@ -15,7 +15,7 @@ from mrcore.executors.base import with_last_specs
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.runtime.counters import Counters
 from mrcore.runtime.stages.delivery import Delivery
-from mrcore.runtime.stages.left_parts import StageOutputs, remove_file
+from mrcore.runtime.stages.stage_outputs import StageOutputs, remove_file
 from mrcore.runtime.step_numbers import StepNumbers
 
 TYPE_CHECKING = False

@@ -11,8 +11,8 @@ from mrcore.engine.rows.broadcast_tables import TABLES_SHARE, build_side_too_lar
 from mrcore.engine.spec import BuildTable, PartWrite, RowSource, TaskSpec
 from mrcore.executors.base import Step
 from mrcore.formats.row_form import TableFile
-from mrcore.runtime.stages.left_parts import materialized_part, span_of
 from mrcore.runtime.stages.pipelines import stored_rows
+from mrcore.runtime.stages.stage_outputs import materialized_part, span_of
 from mrcore.storage.filesystem.small_files import read_own_file, replace_file
 
 TYPE_CHECKING = False

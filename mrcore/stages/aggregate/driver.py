@@ -25,7 +25,7 @@ from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.partitions import decides_parts, shuffle_of
 from mrcore.plan.physical.scans import MaterializedRows, Rows, Shuffled
 from mrcore.plan.physical.stages import Exchange
-from mrcore.runtime.stages.left_splits import may_divide
+from mrcore.runtime.stages.materialized_splits import may_divide
 from mrcore.runtime.stages.reduce_ranges import KeyGroups, Reduced, run_reduce_step, with_samples
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import row_sources
@@ -36,9 +36,9 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.spec import Target, TaskKind, TaskResult
-    from mrcore.runtime.stages.left_parts import MaterializedPart
     from mrcore.runtime.stages.pipelines import Pipeline
     from mrcore.runtime.stages.runner import StageRunner
+    from mrcore.runtime.stages.stage_outputs import MaterializedPart
     from mrcore.runtime.stages.table_steps import Table
 
 # The maximum number of partitions that one reduce task processes. A job with more partitions runs long enough to
@@ -125,7 +125,7 @@ class AggregateTasks(StageTasks):
         if (partitions := steps.sizing.partitions[self.index]) == 1:
             return ()
         from mrcore.engine.rows.row_sampling import RowKeys, SampledFile
-        from mrcore.executors.local.asking import find_splitters
+        from mrcore.executors.local.file_inspection import find_splitters
 
         read = self._source.read
         assert isinstance(read, Rows)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from mrcore.engine.column_names import HIDDEN
-from mrcore.engine.least_memory import MERGE_LEAST, grouper_least, session_merge_least
+from mrcore.engine.minimum_memory import MERGE_LEAST, grouper_least, session_merge_least
 from mrcore.engine.operators.row_spec import Grouping, Select, columns_after
 from mrcore.engine.operators.text import ParseLines
 from mrcore.plan.physical.input_splits import native_work_bytes, split_inputs

@@ -7,7 +7,7 @@ the sessions into run files, as a map task would, and the next stage's reduce ta
 from __future__ import annotations
 
 from mrcore.engine.column_names import PIECE_KEY
-from mrcore.engine.least_memory import SESSION_SHARES
+from mrcore.engine.minimum_memory import SESSION_SHARES
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.shuffle.reduce_input import open_merge
 from mrcore.engine.spec import FindSessions, GroupRows, NumberOnly, ShuffleWrite, TaskResult

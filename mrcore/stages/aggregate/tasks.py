@@ -7,7 +7,7 @@ import os
 from typing import cast
 
 from mrcore.base.findings import now_reading
-from mrcore.engine.least_memory import MERGE_LEAST, top_filter_bytes
+from mrcore.engine.minimum_memory import MERGE_LEAST, top_filter_bytes
 from mrcore.engine.operators.row_spec import columns_after, columns_used
 from mrcore.engine.parts import open_part
 from mrcore.engine.rows.failing_rows import FailingRowSkipper

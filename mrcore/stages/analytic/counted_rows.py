@@ -12,9 +12,9 @@ from mrcore.formats.row_form import Arrow, ColumnFiles, Parquet
 from mrcore.kernels.values.cell_types import is_cell
 from mrcore.plan.physical.partitions import has_visible_parts
 from mrcore.plan.physical.scans import MaterializedRows, Rows
-from mrcore.runtime.stages.left_parts import materialized_part, span_of
-from mrcore.runtime.stages.left_splits import even_ranges
+from mrcore.runtime.stages.materialized_splits import even_ranges
 from mrcore.runtime.stages.scan_sources import row_sources
+from mrcore.runtime.stages.stage_outputs import materialized_part, span_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Span
     from mrcore.formats.row_form import Column, RowForm
     from mrcore.plan.physical.input_splits import Splits
-    from mrcore.runtime.stages.left_parts import MaterializedPart
+    from mrcore.runtime.stages.stage_outputs import MaterializedPart
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 VALUE_BYTES = 8  # the size counted for each value, as in MaterializedPart.raw_bytes

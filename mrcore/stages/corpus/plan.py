@@ -86,7 +86,7 @@ class CorpusStage(StageKind, frozen=True):
         A file is split only if workers would otherwise be idle, because its output pieces must be concatenated
         afterwards.
         """
-        from mrcore.formats.codecs.packed_blocks import find_entries
+        from mrcore.formats.codecs.compressed_blocks import find_entries
 
         assert isinstance(source.read, Documents)
         job = self.job

@@ -6,7 +6,7 @@ import os
 import shlex
 
 from mrcore.base.config import MIB
-from mrcore.engine.least_memory import MERGE_LEAST, combiner_least
+from mrcore.engine.minimum_memory import MERGE_LEAST, combiner_least
 from mrcore.errors import shown
 from mrcore.formats.discovery.inputs import Input, find_inputs
 from mrcore.formats.discovery.paths import Paths, with_options_of

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mrcore.engine.least_memory import MERGE_LEAST
+from mrcore.engine.minimum_memory import MERGE_LEAST
 from mrcore.stages.kind import DiskUse, StageIdentity, StageKind
 
 TYPE_CHECKING = False

@@ -16,11 +16,11 @@ from mrcore.plan.physical.partitions import shuffle_of
 from mrcore.plan.physical.scans import MaterializedRows, Objects, Shuffled, Stored
 from mrcore.plan.physical.stages import Source
 from mrcore.runtime.stages.key_types import guess_key_type, key_type_of
-from mrcore.runtime.stages.left_parts import MaterializedPart, materialized_part
 from mrcore.runtime.stages.reduce_ranges import KeyGroups, with_samples
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import row_sources, task_sources
 from mrcore.runtime.stages.slow_functions import split_advice
+from mrcore.runtime.stages.stage_outputs import MaterializedPart, materialized_part
 from mrcore.stages.operators.plan import python_partitions
 from mrcore.stages.operators.task_bounds import reducers_see_tasks
 from mrcore.stages.operators.task_plans import task_plans

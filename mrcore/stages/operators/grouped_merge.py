@@ -9,7 +9,7 @@ import os
 
 import msgspec
 
-from mrcore.engine.least_memory import GROUPS_SHARE
+from mrcore.engine.minimum_memory import GROUPS_SHARE
 from mrcore.engine.operators.row_spec import columns_after, selection_of
 from mrcore.engine.python.program_input import open_input
 from mrcore.engine.rows.group_layout import overlap_of

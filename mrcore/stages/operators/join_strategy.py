@@ -37,9 +37,9 @@ from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.outputs import Runs
 from mrcore.plan.physical.scans import MaterializedRows, Rows, Shuffled
 from mrcore.plan.table_statistics import statistics_of_files
-from mrcore.runtime.stages.left_parts import materialized_part
 from mrcore.runtime.stages.pipelines import VALUE_BYTES, Pipeline, stored_rows
 from mrcore.runtime.stages.scan_sources import row_sources
+from mrcore.runtime.stages.stage_outputs import materialized_part
 from mrcore.runtime.stages.table_steps import build_table, table_limit
 from mrcore.stages.operators.adaptive_joins import adaptive_join, join_input, may_defer
 from mrcore.stages.operators.presorted_joins import is_presorted
@@ -48,7 +48,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.operators.row_spec import Lookup, RowStep
     from mrcore.plan.physical.input_splits import Splits
-    from mrcore.runtime.stages.left_parts import MaterializedPart
+    from mrcore.runtime.stages.stage_outputs import MaterializedPart
     from mrcore.runtime.stages.table_steps import Table
     from mrcore.stages.operators.adaptive_joins import AdaptiveJoin, JoinInput
     from mrcore.stages.operators.driver import OperatorTasks

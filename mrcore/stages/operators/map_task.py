@@ -21,7 +21,7 @@ from msgspec.structs import replace
 
 from mrcore.base.findings import FALLBACK_RECORDS, PYTHON_ROWS, TRANSLATED_RECORDS, report
 from mrcore.engine.context import Context
-from mrcore.engine.least_memory import top_filter_bytes
+from mrcore.engine.minimum_memory import top_filter_bytes
 from mrcore.engine.operators.program import BatchFunction
 from mrcore.engine.operators.user_functions import MAP_PARTITIONS, PythonFunction
 from mrcore.engine.parts import open_part

@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.base import config
-from mrcore.engine.least_memory import MERGE_LEAST, combiner_least, grouped_merge_least
+from mrcore.engine.minimum_memory import MERGE_LEAST, combiner_least, grouped_merge_least
 from mrcore.engine.operators.pairs import GroupPairs
 from mrcore.engine.operators.text import ParseLines, Tokenize
 from mrcore.engine.operators.user_functions import PythonFunction
@@ -21,8 +21,8 @@ from mrcore.plan.physical.partitions import (
     ROWS_PART_BYTES,
     STREAM_RANGES,
     intermediate_partitions,
-    writes_ordered_rows_natively,
     parts_of,
+    writes_ordered_rows_natively,
 )
 from mrcore.plan.physical.scans import Files, Rows, Stored
 from mrcore.stages.kind import StageIdentity, StageKind
@@ -235,7 +235,7 @@ def _computes_rows(stage: Stage) -> bool:
 
 def _show_source(stage: Stage, source: Source, *, is_translated: bool) -> str:
     """Returns the ``explain()`` text of one source, marking the operators that run in Python."""
-    from mrcore.plan.physical.explain import with_python_mark, show_source
+    from mrcore.plan.physical.explain import show_source, with_python_mark
 
     read = source.read
     if isinstance(read, Rows):

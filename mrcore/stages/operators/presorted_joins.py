@@ -19,7 +19,7 @@ from mrcore.plan.physical.fusion import native_map, native_reduce, scanned
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.partitions import has_visible_parts
 from mrcore.plan.physical.scans import MaterializedRows
-from mrcore.runtime.stages.left_parts import materialized_part
+from mrcore.runtime.stages.stage_outputs import materialized_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

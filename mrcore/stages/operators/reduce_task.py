@@ -20,7 +20,7 @@ from mrcore.engine.parts import open_part
 from mrcore.engine.python.program_input import open_input
 from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.python.row_output import write_merged
-from mrcore.engine.python.spelled_sums import is_addition, is_group_sum
+from mrcore.engine.python.sum_detection import is_addition, is_group_sum
 from mrcore.engine.python.user_code import Enough, UserCode, report_second_loop, set_up, shown_value
 from mrcore.engine.python.verification import is_verifiable, tried_again
 from mrcore.engine.record_page import RecordPage

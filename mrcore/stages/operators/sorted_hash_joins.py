@@ -31,8 +31,8 @@ from mrcore.plan.physical.fusion import native_map, native_reduce
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.partitions import has_visible_parts
 from mrcore.plan.physical.scans import MaterializedRows, Shuffled
-from mrcore.runtime.stages.left_parts import materialized_part, span_of
 from mrcore.runtime.stages.pipelines import VALUE_BYTES, Pipeline, stored_rows
+from mrcore.runtime.stages.stage_outputs import materialized_part, span_of
 from mrcore.stages.operators.adaptive_joins import AdaptiveJoin, adaptive_join, join_input
 from mrcore.stages.operators.join_strategy import JoinStrategy
 from mrcore.stages.operators.sorted_join_spec import SortedJoin

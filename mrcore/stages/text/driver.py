@@ -27,10 +27,10 @@ from mrcore.plan.physical.outputs import Number, Runs, Top
 from mrcore.plan.physical.partitions import decides_parts
 from mrcore.plan.physical.sizing import size_reduce
 from mrcore.plan.physical.stages import Exchange
-from mrcore.runtime.stages.left_parts import run_parts
 from mrcore.runtime.stages.reduce_ranges import run_reduce_step
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import text_sources
+from mrcore.runtime.stages.stage_outputs import run_parts
 from mrcore.stages.text.distribution import run_distribution
 from mrcore.stages.text.plan import Count, Distinct, Index, LineSort, TextReducer, text_of
 from mrcore.storage.inputs.mapped import shown_name
@@ -41,9 +41,9 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import Target, TaskKind, TaskResult
     from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
-    from mrcore.runtime.stages.left_parts import MaterializedPart
     from mrcore.runtime.stages.reduce_ranges import Reduced
     from mrcore.runtime.stages.runner import StageRunner
+    from mrcore.runtime.stages.stage_outputs import MaterializedPart
 
 
 class TextTasks(StageTasks):
@@ -104,7 +104,7 @@ class TextTasks(StageTasks):
         if text.column is None:
             return plan_splitters(self.splits.inputs, partitions, text.keys)
         from mrcore.engine.rows.row_sampling import RowKeys, SampledFile
-        from mrcore.executors.local.asking import find_splitters
+        from mrcore.executors.local.file_inspection import find_splitters
 
         assert text.form is not None
         rows = RowSource((), text.form, (text.column,), skips=1 << 30)

@@ -38,7 +38,7 @@ class Indexer:
     """Collects postings, and writes them into a run file.
 
     Args:
-        scheme: the parameters; ``memory`` is at least :func:`mrcore.engine.least_memory.combiner_least`.
+        scheme: the parameters; ``memory`` is at least :func:`mrcore.engine.minimum_memory.combiner_least`.
     """
 
     window = WINDOW

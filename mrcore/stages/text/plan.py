@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from mrcore.base import config
-from mrcore.engine.least_memory import MERGE_LEAST, combiner_least
+from mrcore.engine.minimum_memory import MERGE_LEAST, combiner_least
 from mrcore.engine.operators.text import ParseLines, show_stop_words
 from mrcore.formats.discovery.inputs import partial_record
 from mrcore.formats.text.line_order import LineOrder

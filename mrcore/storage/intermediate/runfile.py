@@ -70,7 +70,7 @@ from mrcore.storage.filesystem.files import (
     writing,
 )
 from mrcore.storage.filesystem.ownership import open_own_file
-from mrcore.storage.intermediate.run_footer import CHECK, TRAILER_FIELDS, SEGMENT, SEGMENT_SIZE, Segment, encode_footer
+from mrcore.storage.intermediate.run_footer import CHECK, SEGMENT, SEGMENT_SIZE, TRAILER_FIELDS, Segment, encode_footer
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

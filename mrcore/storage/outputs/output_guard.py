@@ -16,7 +16,7 @@ from typing import Literal
 from mrcore.errors import InputError, OutputExistsError, shown
 from mrcore.storage.filesystem.files import is_file_locked, writing
 from mrcore.storage.filesystem.small_files import read_beginning
-from mrcore.storage.outputs.output_owners import Owners, current_submitter, canonical_location
+from mrcore.storage.outputs.output_owners import Owners, canonical_location, current_submitter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -22,7 +22,7 @@ from mrcore.storage.intermediate.workdir import choose_tmp, temporary
 from mrcore.storage.job_history.stream_caches import mark_cache
 from mrcore.storage.job_history.stream_records import forget_record
 from mrcore.storage.stores import access
-from mrcore.storage.stores.lease import PermanentLease, ClaimResult
+from mrcore.storage.stores.lease import ClaimResult, PermanentLease
 from mrcore.streaming.failover.entries import ANSWER_NAME, LEASES, NOTE_BYTES_MAX, REFUSED, SKIPPED, Letters, StoredFile
 from mrcore.streaming.failover.journal import StoreJournal
 from mrcore.streaming.failover.objects import NAME, PIECE_BYTES, StateObjects

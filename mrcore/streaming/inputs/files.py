@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.connectors.files.cut import Cut
     from mrcore.connectors.files.followed import FileFollower
     from mrcore.connectors.files.lineage import Lineage
-    from mrcore.connectors.partitions import EnumeratorContext, PartitionReader, OpenerContext
+    from mrcore.connectors.partitions import EnumeratorContext, OpenerContext, PartitionReader
     from mrcore.storage.epochs.epoch_records import FutureRows
 
 

@@ -9,7 +9,7 @@ from mrcore.streaming.inputs.files import FileOpener
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.connectors.listen.listener import Listener
-    from mrcore.connectors.partitions import EnumeratorContext, PartitionEnumerator, PartitionOpener, OpenerContext
+    from mrcore.connectors.partitions import EnumeratorContext, OpenerContext, PartitionEnumerator, PartitionOpener
 
 
 class ListeningSource(StreamSource):

@@ -19,10 +19,10 @@ from mrcore.errors import MrcoreError
 from mrcore.streaming import program as spec
 from mrcore.streaming.operators.base import ROW_BITS
 from mrcore.streaming.operators.functions import (
-    SourceFunctionRows,
     MappedResults,
-    SourceFunctionLines,
     ResultFunctions,
+    SourceFunctionLines,
+    SourceFunctionRows,
     SourceFunctions,
     write_count,
 )

@@ -8,7 +8,7 @@ from mrcore.engine.rows.group_layout import layout_of, overlap_of
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.errors import BudgetError, MrcoreError
 from mrcore.formats.row_form import Column
-from mrcore.kernels.streaming.windows import RowNumberer, PaneAssigner
+from mrcore.kernels.streaming.windows import PaneAssigner, RowNumberer
 from mrcore.streaming.operators.base import StatefulOperator
 from mrcore.streaming.state.sorted_runs import SpillPaths, spill_path
 from mrcore.streaming.state.window_state import WindowState

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from mrcore.engine.least_memory import combiner_least
+from mrcore.engine.minimum_memory import combiner_least
 from mrcore.engine.text.combiner import Combiner, Scheme, TokenTooLong, UndecodableText
 from mrcore.engine.text.keys import KeyFeed, table_keys
 from mrcore.errors import BudgetError

@@ -5,7 +5,7 @@ Each epoch emits the current totals of the groups that received rows.
 
 from __future__ import annotations
 
-from mrcore.engine.least_memory import grouper_least
+from mrcore.engine.minimum_memory import grouper_least
 from mrcore.engine.operators import row_spec
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme

@@ -7,8 +7,8 @@ This is the streaming counterpart of :mod:`mrcore.plan.physical`. Start with ``s
 - Steps that need Python: ``python_steps``, ``python_aggregates``, ``encoded_rows``, ``pickled_columns``.
 - Analysis of user functions: ``row_writes``, ``side_effects``.
 - Compatibility with the stored state: ``operator_names``, ``kept_schema``,
-  :mod:`mrcore.streaming.planner.begun_columns`, :mod:`mrcore.streaming.planner.begun_expressions`,
-  :mod:`mrcore.streaming.planner.begun_folding`.
+  :mod:`mrcore.streaming.planner.original_columns`, :mod:`mrcore.streaming.planner.legacy_expressions`,
+  :mod:`mrcore.streaming.planner.legacy_folding`.
 - Batch jobs over a stream's input: ``up_to_cut``, ``view_forms``.
 - ``stream_options`` defines and parses the options of streams.
 """

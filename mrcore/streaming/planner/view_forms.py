@@ -36,7 +36,7 @@ from mrcore.plan.nodes import (
 from mrcore.plan.physical.lower import aggregation_of, job_graph
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.properties import columns_of, is_native
-from mrcore.streaming.planner.begun_expressions import with_legacy_periods
+from mrcore.streaming.planner.legacy_expressions import with_legacy_periods
 from mrcore.streaming.program import Aggregate, Count
 from mrcore.views.form import Form
 from mrcore.windowing.times import TIME_MAX

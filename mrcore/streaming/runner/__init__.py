@@ -6,7 +6,7 @@ This package performs the I/O for the decisions made in :mod:`mrcore.streaming.e
 - Starting and stopping: ``handle`` (the user's object), ``standby``, ``first_start``, ``control``.
 - State directory: ``state_folder``, ``stored`` (read-only), ``stored_functions``, ``kept_rules``.
 - Inputs: ``opening_sources``, ``stream_sources``, ``stream_tables``.
-- Workers: ``starting_workers``, ``in_process``, ``own_worker``, ``worker_processes``, ``worker_main``,
+- Workers: ``starting_workers``, ``in_process``, ``in_process_worker``, ``worker_processes``, ``worker_main``,
   ``worker_messages``.
 - Upgrades and replays: ``upgrade``, ``upgrade_checks``, ``stream_inputs``, ``buffered_rows``, ``reconciler``,
   ``replay``.

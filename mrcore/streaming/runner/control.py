@@ -47,7 +47,7 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from mrcore.streaming.runner.loop import StreamLoop
-    from mrcore.streaming.sinks.served_end import ServedSink
+    from mrcore.streaming.sinks.served_sink import ServedSink
 
 T = TypeVar("T")
 REQUEST_BYTES_MAX = 4096

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.runner.loop import StreamLoop, StreamProgress
     from mrcore.streaming.runner.run import StreamPlan
     from mrcore.streaming.runner.status import StreamStatus
-    from mrcore.streaming.sinks.served_end import ServedSink
+    from mrcore.streaming.sinks.served_sink import ServedSink
     from mrcore.views.reader import ServedView
 
 

@@ -13,7 +13,7 @@ from types import FunctionType, ModuleType
 
 from mrcore.engine.python.fingerprint import fingerprint_of
 from mrcore.engine.udf.job_file import job_modules
-from mrcore.engine.udf.module_files import set_module_path, places_of_modules
+from mrcore.engine.udf.module_files import places_of_modules, set_module_path
 from mrcore.engine.udf.pickling import dump_program, load_program
 from mrcore.errors import SerializationError
 from mrcore.executors.local.dedicated_workers import DedicatedWorkers

@@ -16,7 +16,7 @@ import os
 from mrcore.base.notes import note
 from mrcore.errors import CorruptionError, shown
 from mrcore.streaming.epochs.events import CutDone
-from mrcore.streaming.sinks.served_end import ServedSink
+from mrcore.streaming.sinks.served_sink import ServedSink
 from mrcore.streaming.sinks.staged_folder import remove_epoch
 
 TYPE_CHECKING = False

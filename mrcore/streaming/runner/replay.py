@@ -14,7 +14,7 @@ from mrcore.streaming.epochs.events import Assign, Close, Cut, Publish, Restore,
 from mrcore.streaming.epochs.ledger import Ledger
 from mrcore.streaming.epochs.options import Options
 from mrcore.streaming.inputs.files import FileSource
-from mrcore.streaming.runner.own_worker import InProcessWorker
+from mrcore.streaming.runner.in_process_worker import InProcessWorker
 from mrcore.streaming.runner.stream_sources import StreamSources
 from mrcore.streaming.state.table_files import TABLES
 from mrcore.streaming.worker.worker import Settings

@@ -50,7 +50,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.planner.kept_schema import KeptSchema
     from mrcore.streaming.program import Program
     from mrcore.streaming.sinks.epoch_sinks import StreamEnd
-    from mrcore.streaming.sinks.served_end import ServedSink
+    from mrcore.streaming.sinks.served_sink import ServedSink
 
     Began = Callable[[StreamLoop, Mapping[str, ServedSink]], None]
 

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.failover.holder import StateHolder
     from mrcore.streaming.runner.loop import StreamLoop
     from mrcore.streaming.runner.run import Began, StreamPlan
-    from mrcore.streaming.sinks.served_end import ServedSink
+    from mrcore.streaming.sinks.served_sink import ServedSink
 
 LOCK_POLL_S = 0.05
 """The interval at which a standby polls the lock of a local state."""

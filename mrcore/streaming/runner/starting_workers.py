@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from mrcore.streaming.runner.own_worker import InProcessWorker
+from mrcore.streaming.runner.in_process_worker import InProcessWorker
 from mrcore.streaming.runner.stream_sources import StreamSources
 from mrcore.streaming.runner.worker_processes import WorkerProcesses
 from mrcore.streaming.state.table_files import TABLES

@@ -177,7 +177,7 @@ def read_stored_identity(state: bytes) -> Identity | None:
     """
     try:
         if is_url(state):
-            from mrcore.streaming.failover.looking import read_contents
+            from mrcore.streaming.failover.read_only import read_contents
 
             return decode_identity(state, read_contents(state_url(state)).identity)
         change = _read_change(state)

@@ -13,7 +13,7 @@ from mrcore.streaming.planner.operator_names import kind_of_default
 from mrcore.streaming.program import PYTHON_WINDOWS, PythonAggregate
 from mrcore.streaming.runner.state_folder import READABLE
 from mrcore.streaming.runner.stream_inputs import Match, match_inputs
-from mrcore.streaming.sinks.served_end import ServedEnd
+from mrcore.streaming.sinks.served_sink import ServedEnd
 from mrcore.streaming.state_descriptions import describe_states, differences, retyped_columns
 from mrcore.streaming.step_text import calls_of, difference, stateful_calls
 

@@ -15,7 +15,7 @@ from mrcore.storage.epochs.epoch_records import Epoch
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.removal import remove_tree
 from mrcore.streaming.sinks.publishing_thread import PublishingThread
-from mrcore.streaming.sinks.served_end import ServedSink
+from mrcore.streaming.sinks.served_sink import ServedSink
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -17,14 +17,14 @@ import msgspec
 from mrcore.distributed.builds import own_build
 from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError, UsageError, shown
 from mrcore.storage.filesystem.files import sync_file, writing
-from mrcore.storage.filesystem.folder_lock import lock_folder, directory_mutex
+from mrcore.storage.filesystem.folder_lock import directory_mutex, lock_folder
 from mrcore.storage.filesystem.small_files import replace_file
 from mrcore.storage.outputs.key_file import records_of_part
-from mrcore.streaming.planner.view_forms import added_form, newest_form, inexact_view_reason, steps_digest
+from mrcore.streaming.planner.view_forms import added_form, inexact_view_reason, newest_form, steps_digest
 from mrcore.streaming.program import ADDED
 from mrcore.streaming.state.state_file import read_state, write_state
 from mrcore.streaming.view.view_records import pairs_of_epoch, records_of_pairs, records_of_rows
-from mrcore.views.documents import STREAM, Live, StreamNotes, wait_for_reader_caches, read_document, write_document
+from mrcore.views.documents import STREAM, Live, StreamNotes, read_document, wait_for_reader_caches, write_document
 from mrcore.views.generations import Generations
 from mrcore.views.kinds import merge
 from mrcore.views.sorting import Sorter
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.streaming.sinks.epoch_sinks import EpochSinkContext
-    from mrcore.streaming.sinks.served_end import ServedEnd
+    from mrcore.streaming.sinks.served_sink import ServedEnd
 
 
 def open_live_part(end: ServedEnd, place: EpochSinkContext, state_path: bytes, cut: int | None) -> LivePart | None:

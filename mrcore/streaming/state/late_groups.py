@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from mrcore.engine.column_names import TIMES
 from mrcore.engine.expr.expressions import Call, Col
-from mrcore.engine.least_memory import grouper_least
+from mrcore.engine.minimum_memory import grouper_least
 from mrcore.engine.operators.row_spec import Where
 from mrcore.engine.rows.grouper import Grouper, GroupScheme
 from mrcore.engine.rows.row_pipeline import RowPipeline

@@ -19,7 +19,7 @@ from mrcore.kernels.streaming.dense import DenseTable, RecentPanes, dense_bytes
 from mrcore.kernels.values.columns import encode_key
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 from mrcore.streaming.state.key_ranges import KeyRange, KeyRanges
-from mrcore.streaming.state.pane_parts import PanePart, PaneRun, PaneWriting, run_all_slices, choose_parts, sort_table
+from mrcore.streaming.state.pane_parts import PanePart, PaneRun, PaneWriting, choose_parts, run_all_slices, sort_table
 from mrcore.windowing.times import EVENT_MAX, EVENT_MIN
 
 TYPE_CHECKING = False

@@ -12,7 +12,7 @@ import functools
 import os
 
 from mrcore.engine.column_names import PIECE_KEY
-from mrcore.engine.least_memory import grouper_least
+from mrcore.engine.minimum_memory import grouper_least
 from mrcore.engine.operators.row_spec import Pieces
 from mrcore.engine.rows.group_layout import Result, layout_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme

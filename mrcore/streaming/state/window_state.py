@@ -8,7 +8,7 @@ checkpointed wait in sorted runs.
 
 from __future__ import annotations
 
-from mrcore.engine.least_memory import grouper_least
+from mrcore.engine.minimum_memory import grouper_least
 from mrcore.engine.operators.time_zones import days_of
 from mrcore.engine.rows.group_layout import layout_of
 from mrcore.engine.rows.grouper import Grouper, GroupScheme

@@ -98,7 +98,7 @@ class _File(NamedTuple):
 
 
 class ViewEnd(NamedTuple):
-    """The name, key and retention of the view in a :class:`mrcore.streaming.sinks.served_end.ServedEnd`.
+    """The name, key and retention of the view in a :class:`mrcore.streaming.sinks.served_sink.ServedEnd`.
 
     Attributes:
         view: the view's name.
@@ -136,7 +136,7 @@ def view_of(views: Mapping[str, V], name: str) -> V:
 
 
 class ViewSink:
-    """The in-memory part of a :class:`mrcore.streaming.sinks.served_end.ServedSink`; it also answers queries."""
+    """The in-memory part of a :class:`mrcore.streaming.sinks.served_sink.ServedSink`; it also answers queries."""
 
     def __init__(self, end: ViewEnd, place: EpochSinkContext) -> None:
         self.view = end.view

@@ -9,7 +9,7 @@ import heapq
 import itertools
 from bisect import bisect_left, bisect_right
 
-from mrcore.streaming.view.view_blocks import BLOCK_ROWS_TARGET, BLOCK_ROWS_MIN, Block
+from mrcore.streaming.view.view_blocks import BLOCK_ROWS_MIN, BLOCK_ROWS_TARGET, Block
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

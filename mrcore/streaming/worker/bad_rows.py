@@ -22,7 +22,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from mrcore.base.skip_limit import BLOCK_ROWS, SkipLimit
-from mrcore.engine.python.letter_text import text_of
+from mrcore.engine.python.dead_letter_text import text_of
 from mrcore.engine.skipped_rows import OFFSET, SkippedRow
 from mrcore.errors import MrcoreError, UserCodeError, plain_text, shown
 from mrcore.storage.epochs.dead_letters import LetterSpool

@@ -22,8 +22,8 @@ from mrcore.formats.csv.csv_header import read_header
 from mrcore.formats.row_form import Csv
 from mrcore.kernels.formats.csv import CsvReader
 from mrcore.streaming.worker import bad_rows
+from mrcore.streaming.worker.compressed_text import head_of, piece_of
 from mrcore.streaming.worker.followed_file import FollowedFile, Opened
-from mrcore.streaming.worker.packed_text import head_of, piece_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

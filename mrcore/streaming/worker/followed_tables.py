@@ -13,7 +13,7 @@ from typing import cast
 import msgspec
 
 from mrcore.connectors.partitions import Halted
-from mrcore.engine.python.letter_text import text_of
+from mrcore.engine.python.dead_letter_text import text_of
 from mrcore.engine.scan.bad_values import BadValue
 from mrcore.engine.scan.row_reader import reader_of
 from mrcore.engine.skipped_rows import SkippedRow

@@ -56,8 +56,19 @@ class Worker:
     """
 
     __slots__ = (
-        "build", "cpu_milli", "generation", "last_heartbeat_ns", "host", "is_gone", "is_present", "keeps_outputs",
-        "memory_bytes", "name", "resumed", "runs", "slots",
+        "build",
+        "cpu_milli",
+        "generation",
+        "host",
+        "is_gone",
+        "is_present",
+        "keeps_outputs",
+        "last_heartbeat_ns",
+        "memory_bytes",
+        "name",
+        "resumed",
+        "runs",
+        "slots",
     )  # fmt: skip
 
     def __init__(self, event: events.WorkerRegistered, now_ns: int) -> None:

@@ -45,8 +45,24 @@ class SimulatedAttempt:
     """
 
     __slots__ = (
-        "_failure", "_fetches", "_forgets", "_fetched_inputs", "_hangs", "_is_over", "_input_files", "_process", "_skip", "_spec",
-        "_started_ns", "_timer", "_inputs_total", "_work_ns", "attempt", "end", "generation", "name",
+        "_failure",
+        "_fetched_inputs",
+        "_fetches",
+        "_forgets",
+        "_hangs",
+        "_input_files",
+        "_inputs_total",
+        "_is_over",
+        "_process",
+        "_skip",
+        "_spec",
+        "_started_ns",
+        "_timer",
+        "_work_ns",
+        "attempt",
+        "end",
+        "generation",
+        "name",
     )  # fmt: skip
 
     def __init__(self, process: WorkerProcess, message: wire.StartAttempt, name: str, end: End) -> None:

@@ -165,7 +165,7 @@ class End:
 class _Pipe:
     """One direction of a connection: the bytes in flight, and the pending close."""
 
-    __slots__ = ("_cut_off", "_end", "_close_reason", "_network", "_timer", "buffer", "held")
+    __slots__ = ("_close_reason", "_cut_off", "_end", "_network", "_timer", "buffer", "held")
 
     def __init__(self, network: NetworkState, end: End) -> None:
         self._network = network

@@ -33,7 +33,7 @@ class Trace:
         write: called with the text of all lines, in batches of a few thousand and on :meth:`flush`.
     """
 
-    __slots__ = ("_digest", "_flushed_count", "_recent_lines", "_pending", "_write")
+    __slots__ = ("_digest", "_flushed_count", "_pending", "_recent_lines", "_write")
 
     def __init__(self, kept_max: int | None = KEPT_MAX, write: Callable[[str], object] | None = None) -> None:
         self._pending: list[tuple[int, str, tuple[Word, ...]]] = []

@@ -4,7 +4,7 @@ import time
 
 import msgspec
 
-from mrcore.connectors.files.delegation import Completed, Ended, LineageDelegator, FileOpened
+from mrcore.connectors.files.delegation import Completed, Ended, FileOpened, LineageDelegator
 from mrcore.connectors.files.followed import FileFollower
 
 

@@ -18,7 +18,7 @@ from mrcore.cli.main import main
 from mrcore.distributed.coordinator.cluster_metrics import ClusterMetrics
 from mrcore.distributed.coordinator.metrics_port import MetricsPort
 from mrcore.distributed.driver import question
-from mrcore.distributed.worker.told_counts import HeartbeatCounts
+from mrcore.distributed.worker.heartbeat_counts import HeartbeatCounts
 from mrcore.errors import UserCodeError
 from mrcore.net.addresses import Address
 from mrcore.net.certificates import own_certificate

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mrcore.distributed.datasets.part_upkeep import AWAY_S, REPAIR_RETRY_S, REFUSED_S, PartUpkeep, ReplicationTarget
+from mrcore.distributed.datasets.part_upkeep import AWAY_S, REFUSED_S, REPAIR_RETRY_S, PartUpkeep, ReplicationTarget
 from mrcore.wire.dataset_messages import CopyPart, DropParts, HeldPart, Holder, PartFacts
 
 ID = "0a" * 16

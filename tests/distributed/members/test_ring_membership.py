@@ -5,7 +5,7 @@ import random
 import pytest
 
 from mrcore.distributed.members.contact import Contact, contact_of, has_valid_position, parse_contact
-from mrcore.distributed.members.ring_membership import REINVITE_NS, DISSOLVE_NS, SETTLE_NS, RingMembership
+from mrcore.distributed.members.ring_membership import DISSOLVE_NS, REINVITE_NS, SETTLE_NS, RingMembership
 from mrcore.errors import ProtocolError, UsageError
 
 HOSTS = 4

@@ -4,7 +4,7 @@ import pytest
 
 from mrcore.cluster.pbft.messages import encode, make_request
 from mrcore.distributed.pbft.client_sessions import ASKED_BYTES_MAX, ClientSessions
-from mrcore.distributed.pbft.clients import subscription_statement, name_of_client
+from mrcore.distributed.pbft.clients import name_of_client, subscription_statement
 from mrcore.distributed.pbft.step_loop import StepLoop
 from mrcore.net.greeting import AuthenticatedConnection
 from mrcore.net.process_clock import process_clock

@@ -11,7 +11,7 @@ from each import thinned
 
 import mrcore as mr
 from mrcore.dataflow.executors import options_of
-from mrcore.distributed.worker import job_here
+from mrcore.distributed.worker import worker_job
 from mrcore.errors import InputError, UsageError
 from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.discovery.paths import text_paths
@@ -55,7 +55,7 @@ def ends_of(name, path):
 def test_a_job_reads_input_from_the_disk_of_a_worker(cluster, tmp_path, disk, monkeypatch, name, is_near):
     monkeypatch.setattr(csv_splits, "DRIVER_BYTES", 0)  # workers find the row boundaries, as of a large file
     if not is_near:  # as if the file were on another machine than the tasks
-        monkeypatch.setattr(job_here, "local_input_state", lambda sent: None)
+        monkeypatch.setattr(worker_job, "local_input_state", lambda sent: None)
     there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")
     options_of(there)  # from now on, this process finds files there
     far = f"{socket.gethostname()}:{disk}/{name}"

@@ -10,7 +10,7 @@ from log_writer import held_by_writer
 
 import mrcore as mr
 from mrcore.dataflow.executors import options_of
-from mrcore.distributed.worker import job_here
+from mrcore.distributed.worker import worker_job
 from mrcore.distributed.worker.start import chosen_data_port, open_data_port
 from mrcore.engine.python import libraries
 from mrcore.storage.inputs import attachments
@@ -136,7 +136,7 @@ def test_workers_read_a_growing_log_as_it_was_planned(cluster, tmp_path, monkeyp
     log = tmp_path / "app.log"
     executor = on(cluster, tmp_path)
     if way != "shared":  # as if the file were on another machine than the tasks
-        monkeypatch.setattr(job_here, "local_input_state", lambda sent: None)
+        monkeypatch.setattr(worker_job, "local_input_state", lambda sent: None)
         monkeypatch.setattr("mrcore.distributed.sent_tasks.local_input_state", lambda sent: None)
     options_of(executor)
 

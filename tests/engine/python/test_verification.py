@@ -9,7 +9,7 @@ import mrcore as mr
 from mrcore.engine.aggregates.function_aggregates import Reduce
 from mrcore.engine.context import Context
 from mrcore.engine.operators.program import Shuffle
-from mrcore.engine.python.verification import STATES_MAX, VALUES_MAX, is_verifiable, verify_and_fold, tried_again
+from mrcore.engine.python.verification import STATES_MAX, VALUES_MAX, is_verifiable, tried_again, verify_and_fold
 from mrcore.errors import UserCodeError
 from mrcore.kernels.python.codec import State
 

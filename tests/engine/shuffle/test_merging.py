@@ -9,7 +9,7 @@ import pytest
 import reference
 from descriptors import none_left_open
 
-from mrcore.engine.least_memory import MERGE_LEAST
+from mrcore.engine.minimum_memory import MERGE_LEAST
 from mrcore.engine.shuffle.merging import Limits, Merging, RunSegment, fan_in, find_runs
 from mrcore.errors import BudgetError, CorruptionError, InputError
 from mrcore.kernels.shuffle.merge import decode

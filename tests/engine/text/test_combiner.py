@@ -9,7 +9,7 @@ import pytest
 import reference
 from each import some, thinned
 
-from mrcore.engine.least_memory import combiner_least
+from mrcore.engine.minimum_memory import combiner_least
 from mrcore.engine.spec import Buckets
 from mrcore.engine.text import combiner as module
 from mrcore.engine.text.combiner import GIANT_SHARE, Combiner, Scheme, TokenTooLong

@@ -7,7 +7,7 @@ import pytest
 import zstandard
 
 import mrcore as mr
-from mrcore.formats.codecs import packed_blocks
+from mrcore.formats.codecs import compressed_blocks
 from mrcore.formats.codecs.decompression import Decompressor
 from mrcore.formats.codecs.zstd_dictionary import DICTIONARY_MAX
 from mrcore.formats.discovery.inputs import find_inputs
@@ -65,5 +65,5 @@ def test_no_task_begins_after_the_dictionary(tmp_path):
     text, dictionary, frames = trained("mill")
     path = tmp_path / "a.txt.zst"
     path.write_bytes(skippable(dictionary) + frames)
-    assert packed_blocks.find_entries(find_inputs([bytes(path)])[0]) == []
+    assert compressed_blocks.find_entries(find_inputs([bytes(path)])[0]) == []
     assert mr.read_text(path).collect(mr.Inline()) == text.splitlines()

@@ -26,7 +26,7 @@ from mrcore.plan.nodes import (
 )
 from mrcore.plan.physical.lower import lower
 from mrcore.plan.rewrite import rewrite
-from mrcore.plan.rewrite.rules import RULES, keep_partitions, enable_combiners, prune, push_limit, share, skip_lines
+from mrcore.plan.rewrite.rules import RULES, enable_combiners, keep_partitions, prune, push_limit, share, skip_lines
 from mrcore.plan.rewrite.tiers import choose_tiers
 
 TEXT = Scan(("one",))

@@ -9,7 +9,7 @@ from each import some
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from mrcore.engine.least_memory import combiner_least
+from mrcore.engine.minimum_memory import combiner_least
 from mrcore.engine.text.combiner import Scheme, TokenTooLong
 from mrcore.stages.text.indexer import Indexer
 from mrcore.storage.intermediate.runfile import RunReader, RunWriter

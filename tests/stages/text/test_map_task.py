@@ -13,7 +13,7 @@ from each import some
 from task_specs import map_spec, run_spec
 
 from mrcore.engine.environment import TaskEnv
-from mrcore.engine.least_memory import combiner_least
+from mrcore.engine.minimum_memory import combiner_least
 from mrcore.engine.scan import text_feed
 from mrcore.engine.spec import KeyExtraction, Span
 from mrcore.engine.text import combiner

@@ -11,7 +11,7 @@ import xxhash
 from task_specs import map_spec, reduce_spec, run_spec
 
 from mrcore.engine.environment import TaskEnv
-from mrcore.engine.least_memory import MERGE_LEAST
+from mrcore.engine.minimum_memory import MERGE_LEAST
 from mrcore.engine.shuffle import merging, reduce_input
 from mrcore.engine.spec import Span
 from mrcore.errors import BudgetError, CorruptionError, DiskFullError, InputError, MrcoreError, OutputExistsError

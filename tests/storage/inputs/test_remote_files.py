@@ -17,10 +17,10 @@ from mrcore.storage.inputs.remote_files import (
     RemoteFile,
     check_remote,
     count_byte,
-    split_host_path,
     read_at,
     read_into,
     set_reader,
+    split_host_path,
 )
 from mrcore.transfer import remote_reader
 from mrcore.transfer.listed_inputs import ListedFile

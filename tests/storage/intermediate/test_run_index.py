@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from mrcore.engine.least_memory import MERGE_LEAST
+from mrcore.engine.minimum_memory import MERGE_LEAST
 from mrcore.engine.shuffle import merging
 from mrcore.engine.shuffle.merging import Limits, Merging
 from mrcore.engine.spec import KeyRange

@@ -17,7 +17,7 @@ from mrcore.storage.stores import access, lease
 from mrcore.streaming.failover import holder as holders
 from mrcore.streaming.failover.entries import Contents, Entry, Letters, StoredFile, encode_entry, entry_name
 from mrcore.streaming.failover.holder import StateHolder, WaitEndedError
-from mrcore.streaming.failover.looking import read_contents
+from mrcore.streaming.failover.read_only import read_contents
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from mrcore.streaming.failover.looking import read_contents
+from mrcore.streaming.failover.read_only import read_contents
 from tests.distributed.dask_ray.test_dask_and_ray import keep_ray_at_home
 
 pytestmark = pytest.mark.engines

@@ -13,7 +13,7 @@ import pytest
 from failover_streams import Chain, Log, expected_counts, found_counts, start
 from watched_streams import until
 
-from mrcore.streaming.failover.looking import read_contents
+from mrcore.streaming.failover.read_only import read_contents
 from tests.stores.servers import SECRET
 
 

@@ -17,7 +17,7 @@ from mrcore.storage.stores import access, lease
 from mrcore.streaming.failover import holder, store_folder
 from mrcore.streaming.failover.entries import decode_entry, encode_entry
 from mrcore.streaming.failover.journal import StoreJournal
-from mrcore.streaming.failover.looking import read_contents
+from mrcore.streaming.failover.read_only import read_contents
 from mrcore.streaming.runner.handle import StreamHandle
 from tests.stores.folder_store import FolderStore
 

@@ -17,7 +17,7 @@ from mrcore.streaming.runner.state_folder import StateFolder
 from mrcore.streaming.runner.stored import StoredStream
 from mrcore.streaming.sinks.refused_rows import StreamRefusals
 from tests.streaming.failover.test_state_in_store import URL, objects, state  # noqa: F401 - fixtures
-from tests.streaming.sinks.test_external_end import failing
+from tests.streaming.sinks.test_external_sink import failing
 
 GOOD = [0, 2, 3, 5, 6, 8]
 BAD = [1, 4, 7]

@@ -9,7 +9,7 @@ import pytest
 from killed_streams import clicks, lines_of, make_inputs, start, stop_on_the_way
 
 import mrcore as mr
-from mrcore.connectors.files.packed_file import DecompressorPool
+from mrcore.connectors.files.compressed_file import DecompressorPool
 from tests.formats.codecs.test_compressed import MAKERS
 
 SCHEMA = {"ts": int, "user": str}

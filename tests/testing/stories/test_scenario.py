@@ -7,7 +7,7 @@ import collections
 from mrcore.base.ids import FailureClass
 from mrcore.executors.coordinator.wire_adapter import check_submission
 from mrcore.testing.stories.computation import TASKS_MAX
-from mrcore.testing.stories.scenario import draw_scenario, without_faults, number_at, position_of
+from mrcore.testing.stories.scenario import draw_scenario, number_at, position_of, without_faults
 
 SCENARIOS = [draw_scenario(seed) for seed in range(300)]
 

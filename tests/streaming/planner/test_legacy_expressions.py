@@ -8,7 +8,7 @@ import pytest
 import mrcore as mr
 from mrcore import col
 from mrcore.plan.explain import show_chain
-from mrcore.streaming.planner.begun_expressions import with_legacy_expressions, with_legacy_periods
+from mrcore.streaming.planner.legacy_expressions import with_legacy_expressions, with_legacy_periods
 from mrcore.streaming.planner.view_forms import steps_digest
 
 HERE = mr.Inline()

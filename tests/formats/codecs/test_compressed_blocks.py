@@ -10,8 +10,8 @@ import pytest
 from packed_text import bgzip, frames
 
 from mrcore.engine.scan.splits import plan_equal_splits
+from mrcore.formats.codecs.compressed_blocks import SPLIT_POINT_DISTANCE_MIN, Entry, find_entries
 from mrcore.formats.codecs.decompression import Decompressor, reader_of
-from mrcore.formats.codecs.packed_blocks import SPLIT_POINT_DISTANCE_MIN, Entry, find_entries
 from mrcore.formats.discovery.inputs import find_inputs
 
 if sys.version_info >= (3, 14):

@@ -8,10 +8,10 @@ import pytest
 from mrcore.base.ids import AttemptId, FailureClass
 from mrcore.distributed.blob_puller import BlobPuller, piece_of
 from mrcore.distributed.sent_tasks import SentTask, StepContext
-from mrcore.distributed.worker import job_here
-from mrcore.distributed.worker.job_here import JobHere
+from mrcore.distributed.worker import worker_job
 from mrcore.distributed.worker.place import Place
 from mrcore.distributed.worker.step_contexts import StepContextCache
+from mrcore.distributed.worker.worker_job import JobHere
 from mrcore.engine.spec import CountKeys, PartWrite, RunSource, Span, TaskSpec, encode_spec
 from mrcore.storage.inputs.blobs import BlobStore, name_of_bytes
 from mrcore.testing.executor_work import MEMORY, counting
@@ -118,7 +118,7 @@ class Here:
 def test_an_attempt_takes_slices_that_an_earlier_one_had_even_if_their_output_was_made_again(tmp_path, monkeypatch):
     here = Here()
     context = context_with()
-    monkeypatch.setattr(job_here, "Fetcher", here.fetcher)
+    monkeypatch.setattr(worker_job, "Fetcher", here.fetcher)
     machine = Machine(tmp_path, here, lambda say: here)
     machine.there.put(name := name_of_bytes(context), context)
     spec = TaskSpec(1, RunSource(names=(b"j1-p0.0.7",)), (CountKeys(),), PartWrite(), MEMORY)

@@ -9,18 +9,18 @@ from mrcore.engine.operators.row_spec import Grouping, RowAggregate
 from mrcore.engine.rows import row_sampling
 from mrcore.engine.rows.row_sampling import RowKeys
 from mrcore.engine.spec import RowSource
-from mrcore.executors.local import asking
+from mrcore.executors.local import file_inspection
 from mrcore.formats.row_form import Column, Parquet
 
 COLUMNS = (Column("k", "float"),)
 PROGRAM = """
 import sys
 import mrcore as mr
-from mrcore.executors.local import asking
+from mrcore.executors.local import file_inspection
 from mrcore.plan.physical import partitions
 
 if __name__ == "__main__":
-    asking.SMALL_INPUT = 0
+    file_inspection.SMALL_INPUT = 0
     partitions.RANGE_BYTES = 1000
     groups = mr.read_parquet(sys.argv[1]).group_by("k").agg(n=mr.count())
     assert "by key range" in groups.explain()
@@ -43,12 +43,12 @@ def test_a_program_gets_groups_of_parquet_without_pyarrow(path, tmp_path):
     subprocess.run([sys.executable, "-P", tmp_path / "program.py", path], check=True)
 
 
-@pytest.mark.parametrize("limit", [0, asking.QUESTION_BYTES], ids=["too long", "no idle worker"])
+@pytest.mark.parametrize("limit", [0, file_inspection.QUESTION_BYTES], ids=["too long", "no idle worker"])
 def test_the_driver_samples_splitters_itself_if_no_worker_does(path, monkeypatch, limit):
     rows = RowSource((), Parquet(), COLUMNS)
     grouping = Grouping(COLUMNS, ("k",), (RowAggregate("n", "count"),))
     wanted = RowKeys(((bytes(path), path.stat().st_size, False, None, ""),), 4, rows, grouping)
     expected = row_sampling.plan_row_splitters(wanted)
-    monkeypatch.setattr(asking, "_should_delegate", lambda: True)
-    monkeypatch.setattr(asking, "QUESTION_BYTES", limit)
-    assert len(expected) == 3 and asking.find_splitters(wanted) == expected
+    monkeypatch.setattr(file_inspection, "_should_delegate", lambda: True)
+    monkeypatch.setattr(file_inspection, "QUESTION_BYTES", limit)
+    assert len(expected) == 3 and file_inspection.find_splitters(wanted) == expected

@@ -18,11 +18,11 @@ import msgspec
 from mrcore.base.ids import AttemptId, FailureClass, parse_attempt
 from mrcore.distributed.driver.job_runs import shown_attempt
 from mrcore.distributed.sent_modules import place_modules
-from mrcore.distributed.sent_tasks import uploaded_input_name, localize_span, local_input_state
+from mrcore.distributed.sent_tasks import local_input_state, localize_span, uploaded_input_name
 from mrcore.distributed.worker.attempt_times import AttemptTimes
 from mrcore.distributed.worker.removal import remove_counted
 from mrcore.distributed.worker.waiting_attempt import WaitingAttempt, missing_in
-from mrcore.engine.environment import worker_copy_name, slice_name, traceparent_of
+from mrcore.engine.environment import slice_name, traceparent_of, worker_copy_name
 from mrcore.engine.needs import inputs_of, with_inputs, with_modules
 from mrcore.engine.spec import encode_spec
 from mrcore.errors import InputUnavailableError, MrcoreError, class_name, local_fault

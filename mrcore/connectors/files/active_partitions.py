@@ -7,12 +7,12 @@ import os
 import msgspec
 
 from mrcore.base.notes import note
+from mrcore.connectors.files.compressed_file import DecompressorPool
 from mrcore.connectors.files.cut import with_log
 from mrcore.connectors.files.descriptors import DescriptorPool
 from mrcore.connectors.files.identity import FileStatus, Key, Position, name_of, status_of
 from mrcore.connectors.files.known_files import Finished, KnownFiles, Place
 from mrcore.connectors.files.lineage import Lineage
-from mrcore.connectors.files.packed_file import DecompressorPool
 from mrcore.connectors.files.renamed_logs import RenamedLogs, log_of
 from mrcore.connectors.files.wake_up import InotifyWatcher
 from mrcore.connectors.files.writers import Writer, WriterDetector

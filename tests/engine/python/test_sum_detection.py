@@ -13,7 +13,7 @@ import mrcore as mr
 from mrcore.engine.aggregates.function_aggregates import Reduce
 from mrcore.engine.operators.program import Shuffle
 from mrcore.engine.python import collector
-from mrcore.engine.python.spelled_sums import is_addition, is_group_sum
+from mrcore.engine.python.sum_detection import is_addition, is_group_sum
 from mrcore.kernels.python.codec import State
 from tests.engine.python.test_collector import Taken
 
@@ -127,7 +127,7 @@ def test_a_task_that_does_not_spill_folds_in_one_go_with_any_memory(tmp_path, me
 
 
 def test_stop_iteration_in_a_fold_names_the_line_of_the_user():
-    with pytest.raises(mr.UserCodeError, match=r"StopIteration at .*test_spelled_sums\.py"):
+    with pytest.raises(mr.UserCodeError, match=r"StopIteration at .*test_sum_detection\.py"):
         mr.from_items([("a", 1), ("a", 2)]).reduce_by_key(lambda a, b: next(iter([]))).collect(mr.Inline())
 
 

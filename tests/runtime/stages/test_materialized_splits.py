@@ -4,7 +4,7 @@ import pytest
 
 from mrcore.base.config import MIB
 from mrcore.engine.spec import Span
-from mrcore.runtime.stages.left_splits import equal_splits
+from mrcore.runtime.stages.materialized_splits import equal_splits
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from mrcore.engine.operators.row_spec import Clock
 from mrcore.plan.physical.input_splits import equal_count, is_read_natively
-from mrcore.runtime.stages.left_parts import ranges_of, span_of
+from mrcore.runtime.stages.stage_outputs import ranges_of, span_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import Span
     from mrcore.plan.physical.stages import Source, StageGraph
-    from mrcore.runtime.stages.left_parts import MaterializedPart
+    from mrcore.runtime.stages.stage_outputs import MaterializedPart
 
 
 def split_materialized_lines(

@@ -2,7 +2,7 @@
 
 Its input may now infer different columns, and a newer release may plan the same program differently.
 
-See :mod:`mrcore.streaming.planner.begun_columns`.
+See :mod:`mrcore.streaming.planner.original_columns`.
 """
 
 from __future__ import annotations
@@ -20,20 +20,20 @@ from mrcore.formats.row_form import TextLines
 from mrcore.plan.nodes import Ends, Keyed, Scan, Table, Write, rebuild, walk
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.rewrite.line_tables import read_line_tables
-from mrcore.streaming.planner.begun_columns import (
-    changed_column,
-    guessed_columns,
-    with_original_columns,
-    with_original_dialect,
-)
-from mrcore.streaming.planner.begun_expressions import (
+from mrcore.streaming.planner.legacy_expressions import (
     extracting_in_python,
     with_legacy_comparisons,
     with_legacy_expressions,
     with_legacy_periods,
     with_unrounded_literals,
 )
-from mrcore.streaming.planner.begun_folding import with_original_folding
+from mrcore.streaming.planner.legacy_folding import with_original_folding
+from mrcore.streaming.planner.original_columns import (
+    changed_column,
+    guessed_columns,
+    with_original_columns,
+    with_original_dialect,
+)
 from mrcore.streaming.planner.stream_code import plan_stream
 from mrcore.streaming.planner.up_to_cut import with_close_delay
 from mrcore.streaming.program import Functions, PythonAggregate

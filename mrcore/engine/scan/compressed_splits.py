@@ -22,7 +22,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from mrcore.formats.codecs.packed_blocks import Entry
+    from mrcore.formats.codecs.compressed_blocks import Entry
     from mrcore.formats.discovery.inputs import Input
 
 COMPRESSED_PIECE_BYTES_MIN = 16 << 20
