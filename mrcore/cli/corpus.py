@@ -123,7 +123,7 @@ def _add_filters(verbs: Commands) -> None:
         help="compare texts in this normalization form (default: no normalization)",
     )
     add("--within", metavar="COLUMN", help="compare only documents with the same value in this column")
-    _add_against(group, "reference documents, compared with the input but not written")
+    _add_against(group, "reference documents that count as kept, but are not written")
     add("--ngram", type=int, metavar="N", help="words per shingle (default: 5)")
     add("--bands", type=int, metavar="N", help="bands per signature (default: depends on --near; 14 for 0.8)")
     add("--rows", type=int, metavar="N", help="hashes per band (default: depends on --near; 8 for 0.8)")

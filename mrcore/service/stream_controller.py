@@ -229,7 +229,7 @@ class StreamController:
             stream = _check_owner(who, await self.detail(identity))
             folder = StreamFolder(identity)
             if stream.state not in (("running", "draining") if action == "drain" else (*ALIVE, "restarting")):
-                remedy = "only a running stream can be drained" if action == "drain" else "there is nothing to stop"
+                remedy = "drain it once it is running" if action == "drain" else "there is nothing to stop"
                 raise Refusal(409, "not_running", f"not running: stream {identity}: it is {stream.state}: {remedy}")
             if action == "kill" and stream.state in ALIVE and not folder.is_alive:  # it may be a user's notebook
                 raise _not_served(identity, "stop it without the 'kill' option")

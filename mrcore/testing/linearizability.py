@@ -68,8 +68,8 @@ class NotLinearizableError(AssertionError):
             "\n  ".join(
                 [
                     (
-                        f"the history is not linearizable: no order explains {_format_operation(operation)}; the latest operations "
-                        "called before it returned:"
+                        f"the history is not linearizable: no order explains {_format_operation(operation)}; the "
+                        "latest operations called before it returned:"
                     ),
                     *map(_format_operation, recent),
                 ]

@@ -29,7 +29,7 @@ def test_a_state_machine_follows_and_counts_its_transitions():
 
 def test_an_unknown_transition_is_reported_as_a_defect():
     machine = Machine(Table("door", "shut", ("gone",), DOOR))
-    with pytest.raises(AssertionError, match="a door in state shut .* event pulled"):
+    with pytest.raises(AssertionError, match=r"a door in state shut .* event pulled"):
         machine.step(0, 1)
     assert machine.fired == [0, 0, 0, 0]
 

@@ -120,10 +120,10 @@ KINDS_OF_TESTS = (
     "netlab",
     "sanitize",
     "service/browser",
-    "support",
     "simulation",
     "stages/toy_kind",  # a kind of stage that a test adds
     "stores",
+    "support",
     "tidy",
 )
 """The folders below ``tests/`` that mirror no package. ``docs/internals/testing.md`` describes them."""

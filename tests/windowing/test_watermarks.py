@@ -101,7 +101,7 @@ def test_a_finished_partition_has_no_more_events():
     one = Watermarks()
     one.find("a")
     one.finish("a")
-    with pytest.raises(AssertionError, match="a partition in state finished .* event advanced"):
+    with pytest.raises(AssertionError, match=r"a partition in state finished .* event advanced"):
         one.advance("a", 1)
     with pytest.raises(ValueError, match="was already added"):
         one.find("a")

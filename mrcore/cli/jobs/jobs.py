@@ -60,7 +60,8 @@ def add_parser(verbs: Commands) -> None:
         "--limit",
         type=int,
         metavar="N",
-        help=f"list the newest N jobs (default: {DEFAULT_LIST_LIMIT}; {TERMINAL_LIST_LIMIT} in a table on a terminal, without a filter)",
+        help=f"list the newest N jobs (default: {DEFAULT_LIST_LIMIT}; {TERMINAL_LIST_LIMIT} in a table on a "
+        "terminal, without a filter)",
     )
     list_parser.add_argument("--state", choices=_STATES, metavar="STATE", help="only jobs in this state")
     list_parser.add_argument(

@@ -121,8 +121,8 @@ def _silence_lines(stream: StoredStream, status: StreamStatus) -> list[str]:
     """Returns a warning for each idle source that holds back the watermark."""
     paths = {source_name(number): paths for number, paths in stream.identity.paths.items()}
     return [
-        f"{node.name} ({shown(paths[node.name][0])}) has been silent for {format_elapsed(node.silent_s)}, and holds back the "
-        "watermark: with_time(..., exclude_idle=) lets the stream continue without it"
+        f"{node.name} ({shown(paths[node.name][0])}) has been silent for {format_elapsed(node.silent_s)}, and holds "
+        "back the watermark: with_time(..., exclude_idle=) lets the stream continue without it"
         for node in status.graph
         if node.silent_s is not None
     ]

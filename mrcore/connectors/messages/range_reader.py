@@ -160,7 +160,8 @@ def check_log(span: MessageRange, url: str, listed: Mapping[str, SourcePartition
         )
     if partition.end < span.end:
         raise InputError(
-            f"a log was truncated or restored: {job_reads}, but the partition has {_offsets_of(partition)}: {_RERUN_REMEDY}"
+            f"a log was truncated or restored: {job_reads}, but the partition has {_offsets_of(partition)}: "
+            f"{_RERUN_REMEDY}"
         )
     return partition
 

@@ -450,4 +450,4 @@ def _summarize(dataset: DatasetWritten, upkeep: PartUpkeep) -> wire.SeenDataset:
 
 
 def _no_such_dataset_message(name: str) -> str:
-    return f"no dataset {name}: 'mrcore cluster ls' lists the existing datasets"
+    return f"no dataset {name}: 'mrcore cluster ls' lists them"

@@ -9,6 +9,9 @@ output that f + 1 replicas agree on::
 incarnation (or *life*), plus all requests since, and restoring it replays them. When there are too many, all replicas
 start a new incarnation, like a restarted coordinator: workers reconnect and continue their attempts.
 
+The state also has a hash of all output, including the text of the scheduler's and the coordinator's errors. Rewording
+one of these changes the hash that a later release computes when it replays stored requests.
+
 **Keys** may be replaced while the coordinators are down, and older requests are replayed afterwards. A request's result
 must therefore not depend on the current keys, so each request names the key that authorized its client. Replicas check
 that this key is current before they vote for the request (:meth:`ClusterMachine.admits`).

@@ -76,7 +76,8 @@ def check_times(findings: Sequence[Finding]) -> None:
         if finding.kind.counter == _UNTIMED and finding.kind.what not in timed_columns:
             name = finding.kind.what.removeprefix(f"{PARSED} ")
             raise InputError(
-                f"with_time({name!r}) found no valid time in any row: {_explain_invalid_times(name, finding.example, findings)}"
+                f"with_time({name!r}) found no valid time in any row: "
+                f"{_explain_invalid_times(name, finding.example, findings)}"
             )
 
 

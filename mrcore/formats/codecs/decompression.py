@@ -322,7 +322,10 @@ class _Recoder:
     def _error(self, offset: int, *, has_mark: bool) -> BadRecordError:
         """Returns the error for bytes at ``offset`` that are invalid in the encoding, with a suitable remedy."""
         if self._is_marked:
-            remedy = f"its byte order mark declares this encoding: copy the file again; or read its raw bytes: {RAW_BYTES_OPTION}"
+            remedy = (
+                "its byte order mark declares this encoding: copy the file again; or read its raw bytes: "
+                f"{RAW_BYTES_OPTION}"
+            )
         elif self._encoding in UNICODE and not (has_mark and offset):
             remedy = f"use {self._encoding}-le"
         else:

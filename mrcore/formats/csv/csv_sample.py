@@ -50,7 +50,8 @@ class Sample:
         for name, kind in types.items():
             if name not in self._examples:
                 raise UsageError(
-                    f"cannot set a type for unknown column: {name!r}{did_you_mean(name, names, delimiter_hint(names, form)[2:])}"
+                    "cannot set a type for unknown column: "
+                    f"{name!r}{did_you_mean(name, names, delimiter_hint(names, form)[2:])}"
                 )
             check_type(kind)
         self._stated = dict(types)

@@ -178,8 +178,8 @@ def check_mostly_text(inputs: Sequence[Input], paths: Paths) -> None:
         "; --field names a column of Parquet or Arrow" if any(source.content in READABLE for source in tables) else ""
     )
     paths.note_once(
-        f"some files are not text, and are read as bytes: {summarize_paths([source.path for source in binary])}: a pattern "
-        f"such as 'src/**/*.py' excludes such files{field_hint}"
+        f"some files are not text, and are read as bytes: {summarize_paths([source.path for source in binary])}: a "
+        f"pattern such as 'src/**/*.py' excludes such files{field_hint}"
     )
 
 

@@ -52,7 +52,10 @@ def reports_note(skipped: Iterable[bytes]) -> str:
     reports = [path for path in skipped if os.fsdecode(os.path.basename(path)) in REPORT_NAMES]
     if not reports:
         return ""
-    return f"skipped as reports of an mrcore job: {summarize_paths(reports)}: to read one, pass its path without the data files"
+    return (
+        f"skipped as reports of an mrcore job: {summarize_paths(reports)}: to read one, pass its path without the "
+        "data files"
+    )
 
 
 def _folder_of(path: str) -> str:

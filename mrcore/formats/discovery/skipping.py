@@ -204,7 +204,8 @@ class Skipping:
         """Prints notes on the uncommitted files that were skipped or read. A stream prints its note only once."""
         if self._uncommitted:
             self._paths.note_once(
-                f"skipped {_UNCOMMITTED}: {summarize_paths(self._uncommitted)}: to read them, pass their paths explicitly"
+                f"skipped {_UNCOMMITTED}: {summarize_paths(self._uncommitted)}: to read them, pass their paths "
+                "explicitly"
             )
         prefix = f"reading {_UNCOMMITTED}"
         if self._uncommitted_but_read and not any(text.startswith(prefix) for text in self._paths.told):

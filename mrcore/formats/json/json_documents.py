@@ -91,7 +91,7 @@ class LinesOfDocuments:
         self._input_offset += len(piece)
         if not piece and self._scanner.is_open and self._is_whole:
             raise BadRecordError(
-                f"the JSON ends inside an array, an object or a string: {show_input(self._path)}, byte {self._input_offset}: "
-                "copy the file again if it was truncated, or add the missing bracket or quote"
+                f"the JSON ends inside an array, an object or a string: {show_input(self._path)}, byte "
+                f"{self._input_offset}: copy the file again if it was truncated, or add the missing bracket or quote"
             )
         return bom + self._scanner.lines(piece[len(bom) :]) if self.is_document else piece

@@ -197,7 +197,8 @@ cdef class Cursor:
         if order.field_count:
             key = reserve_scratch(
                 self.key,
-                _c.mr_line_key_bound(order, size) if size < LONG_LINE_BYTES else _c.mr_line_key_tight_bound(order, text, size),
+                _c.mr_line_key_bound(order, size) if size < LONG_LINE_BYTES
+                else _c.mr_line_key_tight_bound(order, text, size),
             )
             self.line.key_size = _c.mr_line_key(order, text, size, key)
             self.line.key = key

@@ -131,7 +131,7 @@ async def read_logs(call: Call, query: LogChoice) -> Response:
     """Sends what a job has printed."""
     record = record_of(call)
     if sum([query.worker is not None, query.attempt is not None, query.task is not None or query.failed]) > 1:
-        raise bad_request("cannot send several logs at once: select by only one of worker, attempt and task")
+        raise bad_request("cannot send several logs at once: select a worker, an attempt, or tasks ('task', 'failed')")
     if query.attempt is not None:
         fd = file_of(await _log_of_attempt(call, record, query.attempt))
     elif query.worker is not None or not record.id:

@@ -67,15 +67,15 @@ def slice_of(reader: RunReader, partition: int, keys: Keys | None = None) -> Run
     pieces: list[Piece] = []
     segments: list[Segment] = []
     offset = len(reader.head)
-    trim_budget = CUT_BYTES_MAX
+    room = CUT_BYTES_MAX
     for segment in reader.segments(partition):
         content: list[Piece] = [(segment.offset, segment.size)]
         if keys is not None:
-            trimmed = _TrimmedSegment(reader, segment, keys, trim_budget)
+            trimmed = _TrimmedSegment(reader, segment, keys, room)
             if not trimmed.raw_bytes:
                 continue
             content, segment = trimmed.finish()
-            trim_budget = trimmed.room
+            room = trimmed.room
         for piece in content:
             _append(pieces, piece)
         segments.append(segment._replace(offset=offset))
@@ -101,14 +101,14 @@ class _TrimmedSegment:
 
     Attributes:
         raw_bytes: their total uncompressed size, which is 0 if the segment has no records in the range.
-        trim_budget: the remaining number of bytes that trimmed blocks may take in memory.
+        room: the remaining number of bytes that trimmed blocks may take in memory.
     """
 
-    def __init__(self, reader: RunReader, segment: Segment, keys: Keys, trim_budget: int) -> None:
+    def __init__(self, reader: RunReader, segment: Segment, keys: Keys, room: int) -> None:
         self._reader = reader
         self._segment = segment
         self._start, self._stop = keys
-        self.room = trim_budget
+        self.room = room
         self.raw_bytes = 0
         self._pieces: list[Piece] = []
         self._size = 0

@@ -261,8 +261,8 @@ class ExternalSink(AtLeastOnceSink):
         if stored_id and stored_id != current_id:
             raise UsageError(
                 f"the destination was deleted and created again: {shown(self._sink.name)} has the ID "
-                f"{shown(current_id)}, but the stream has written to {shown(stored_id)}: {_START_OVER_REMEDY}; or, to continue "
-                f"without the earlier rows, write the new ID into {shown(path)}"
+                f"{shown(current_id)}, but the stream has written to {shown(stored_id)}: {_START_OVER_REMEDY}; or, "
+                f"to continue without the earlier rows, write the new ID into {shown(path)}"
             )
         if not stored_id:
             replace_file(path, current_id.encode())
@@ -285,9 +285,9 @@ class ExternalSink(AtLeastOnceSink):
         ):
             raise UsageError(
                 f"the sink has lost rows: {sink_has}, but {state} can only repeat the epochs after "
-                f"{checkpointed.epoch}: restore a later backup of the destination; or {_START_OVER_REMEDY}; or accept the gap, "
-                f"and set the cursor of {self._connection.stream_id} to epoch {checkpointed.epoch} and checksum "
-                f"{checkpointed.checksum}"
+                f"{checkpointed.epoch}: restore a later backup of the destination; or {_START_OVER_REMEDY}; or "
+                f"accept the gap, and set the cursor of {self._connection.stream_id} to epoch {checkpointed.epoch} "
+                f"and checksum {checkpointed.checksum}"
             )
         if (
             cursor.epoch not in checksums

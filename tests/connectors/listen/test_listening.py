@@ -250,7 +250,7 @@ def test_an_address_or_a_spool_in_use_is_refused(tmp_path):
     stream = start(mr.listen(HERE, spool="spool", schema=SCHEMA))  # the other one has left its file
     connect(HERE).close()
     rows = mr.listen("unix:t", spool="spool", schema=SCHEMA)
-    with pytest.raises(OutputExistsError, match="spool .* in use by another stream"):
+    with pytest.raises(OutputExistsError, match=r"spool .* in use by another stream"):
         mr.submit([totals(rows).write_jsonl("out2", run=False)], state="state2").wait()
     stream.stop()
 

@@ -79,7 +79,7 @@ def test_other_formats_take_columns_and_rows():
             copied = mr.read_files(file)
         os.unlink(name)
         assert copied.collect(INLINE) == rows.collect(INLINE)
-    with pytest.raises(mr.UsageError, match="cannot infer a format from the name .*: pass format="):
+    with pytest.raises(mr.UsageError, match=r"cannot infer a format from the name .*: pass format="):
         rows.write_files("out")
 
 

@@ -132,7 +132,7 @@ def test_offsets_that_expire_under_a_running_stream_are_an_error(kafka, got, sta
         with proxy.outage():
             kafka.send(topic, rows(5, 10))
             kafka.expire(topic, 0, 8)
-        with pytest.raises(mr.InputError, match="is 5, but .* has offsets 8 to 9"):
+        with pytest.raises(mr.InputError, match=r"is 5, but .* has offsets 8 to 9"):
             stream.wait(WAIT_S)
     assert got.rows == rows(5)
 

@@ -1,4 +1,4 @@
-// The form that submits a verb, or a job in Python with its file. `?like=ID` fills it in as that job was.
+// The form for submitting a command, or a Python job with its file. `?like=ID` prefills it from an earlier job.
 
 import { html, useRef, useState } from "../vendor/htm-preact.js";
 import { useAnswer } from "../shared/answers.js";
@@ -28,7 +28,7 @@ const valuesOf = (name, text) => (VERBATIM.includes(name) ? text.split("\n").fil
 const isList = (kind) => kind === "list" || kind === "paths";
 const loadsFile = (verb) => verb === "run" || verb === "score";
 const hasBundle = (verb) => loadsFile(verb) || verb === "streaming";
-/** The field of a usual option may stay empty. */
+/** Whether the user has set an option. Common options always have a field, which may be left empty. */
 const isGiven = ({ name, kind }, chosen) =>
   name in chosen && (kind === "switch" || valuesOf(name, chosen[name]).length > 0);
 const numberOf = (text) => (text === "" ? undefined : Number(text));
@@ -45,7 +45,7 @@ export function SubmitPage({ query, me }) {
       query.like ? html`<${Answered} answer=${like}>${(job) => form(known, job)}<//>` : form(known)}<//>`;
 }
 
-/** Returns the texts of the form for a submission. */
+/** Returns the form's initial field values for a submission. */
 function draftOf({ resources = {}, options = {}, ...like }, verb) {
   const text = (value) => (Array.isArray(value) ? value.join("\n") : String(value ?? ""));
   const texts = ["inputs", "output", "file", "arguments", "name", "reducers", "priority"]
@@ -151,7 +151,7 @@ function Field({ id, label, hint, tag = "input", ...given }) {
     ${hint && html`<span id="${id}-hint" class="soft small">${hint}</span>`}</div>`;
 }
 
-/** The field of an option that a verb needs, or that most of its jobs have. */
+/** The field of a required or commonly used option. */
 function Usual({ option: { name, kind, help, choices, is_required: isRequired, unless }, chosen, change }) {
   const [id, label] = [`usual-${name}`, LABELS[name] ?? capital(name)];
   const set = (value) => change({ ...chosen, [name]: value });
