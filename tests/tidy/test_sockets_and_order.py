@@ -10,9 +10,9 @@ import pytest
 from source_tree import Breach, Rule, Tree, breaches, imports, nodes_in, python_files, read_tree
 
 MAY_ASK_ADDRESSES = {
-    "mrcore/distributed/dask_ray/resumable_executor.py::_stable_digest": "caches digests, which depend only on the values",
+    "mrcore/distributed/dask_ray/resumable_executor.py::_stable_digest": "caches digests of values",
     "mrcore/distributed/shared_values.py::_ValueTable.with_references": "knows objects again; the specs give the order",
-    "mrcore/connectors/kafka/avro_resolution.py::Resolution._resolve_type": "finds the records that it has resolved already",
+    "mrcore/connectors/kafka/avro_resolution.py::Resolution._resolve_type": "recognizes resolved records",
     "mrcore/streaming/planner/side_effects.py::SideEffects._visit": "finds the objects that it has visited already",
     "mrcore/engine/needs.py::names_in": "knows lists again; the specs give the order",
     "mrcore/engine/expr/expressions.py::_listed": "finds the calls that it has met; their arguments decide the order",

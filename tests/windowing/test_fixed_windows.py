@@ -45,7 +45,8 @@ def test_a_time_is_assigned_to_the_windows_that_contain_it(size, every, offset, 
     assert all(one.start <= pane and pane + layout.pane_size <= one.end for one in found)
 
 
-def test_window_assignment_matches_the_test_suite_of_flink():  # SlidingEventTimeWindowsTest, TumblingEventTimeWindowsTest
+def test_window_assignment_matches_the_test_suite_of_flink():
+    # SlidingEventTimeWindowsTest, TumblingEventTimeWindowsTest
     for (size, every, offset), time, starts in [
         ((5000, 1000, 0), 0, range(-4000, 1, 1000)),
         ((5000, 1000, 0), 4999, range(0, 4001, 1000)),

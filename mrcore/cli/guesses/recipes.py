@@ -138,7 +138,7 @@ def _pairs_in(words: Sequence[str]) -> list[tuple[str, str]]:
 
 
 def _kept_options(pairs: Sequence[tuple[str, str]]) -> dict[str, str]:
-    """Maps each :data:`_PRESERVED_OPTIONS` option that the user passed to its shell-quoted text, with all its values."""
+    """Maps each :data:`_PRESERVED_OPTIONS` option that the user passed to its shell-quoted text, with its values."""
     words_by_flag = {word: [word] for _, word in pairs if word in _WITHOUT_VALUE}
     for flag, value in pairs:
         if (

@@ -177,7 +177,7 @@ class MemberConnections:
 
     @property
     def timeout_s(self) -> float | None:
-        """The number of seconds until :meth:`expire_connections` has work to do, or None if there are no connections."""
+        """The seconds until :meth:`expire_connections` has work to do, or None if there are no connections."""
         waits = [outgoing.dialler.timeout_s for outgoing in self._outgoing.values() if outgoing.dialler is not None]
         return min((wait for wait in waits if wait is not None), default=IDLE_S if self._outgoing else None)
 

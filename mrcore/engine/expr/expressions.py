@@ -600,7 +600,8 @@ def show(expression: Expression, max_length: int = SHOWN_MAX) -> str:
         pieces.append(piece)
         size += len(piece)
         if size > max_length:
-            return f"{''.join(pieces)[:SHOWN_MAX]}...{_digest_suffix(compact(expression)) if max_length == SHOWN_WHOLE else ''}"
+            suffix = _digest_suffix(compact(expression)) if max_length == SHOWN_WHOLE else ""
+            return f"{''.join(pieces)[:SHOWN_MAX]}...{suffix}"
     return "".join(pieces)
 
 

@@ -169,7 +169,7 @@ class JobRecord:
             self._stop_events()
 
     def now_ns(self) -> int:
-        """Returns the nanoseconds since the job began, which the caller can later pass to :meth:`log_event` as ``t``."""
+        """Returns the nanoseconds since the job began, which the caller can pass to :meth:`log_event` as ``t``."""
         return time.monotonic_ns() - self._began_ns
 
     def _count(self, event: str, fields: dict[str, object]) -> None:

@@ -93,7 +93,7 @@ class _FileEnumerator(PartitionEnumerator):
 
 
 class FileOpener(PartitionOpener):
-    """Opens a :class:`mrcore.connectors.files.growing.GrowingFiles`, or a lineage that another process has delegated."""
+    """Opens a :class:`mrcore.connectors.files.growing.GrowingFiles`, or a lineage that another process delegated."""
 
     def __init__(self, place: OpenerContext) -> None:
         self._open = reader_factory_for(place.rows, place.memory)
