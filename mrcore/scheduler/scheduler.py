@@ -27,6 +27,7 @@ from mrcore.base.tuples import NamedTuple
 from mrcore.scheduler import attempt as attempts_of
 from mrcore.scheduler import (
     checkers,
+    events,
     failures,
     leases,
     lifecycle,
@@ -37,7 +38,6 @@ from mrcore.scheduler import (
     verification,
     waiting,
 )
-from mrcore.scheduler import events as of
 from mrcore.scheduler import worker as workers_of
 from mrcore.scheduler.actions import PublishOutput
 from mrcore.scheduler.core import Core
@@ -102,17 +102,17 @@ class Scheduler:
             machine.table.name: machine for machine in (core.job, core.stage, core.task, core.attempt, core.worker)
         }
         self._handlers: dict[type, Callable[[Core, Any], None]] = {
-            of.AttemptFinished: _on_attempt_finished,
-            of.HeartbeatReceived: leases.renew,
-            of.TimePassed: _on_tick,
-            of.AttemptFailed: _on_attempt_failed,
-            of.FetchFailed: _on_fetch_failed,
-            of.OutputPublished: lifecycle.share,
-            of.WorkerRegistered: leases.register,
-            of.WorkerEnded: leases.end,
-            of.WorkerDrained: leases.drain,
-            of.JobSubmitted: lifecycle.submit,
-            of.JobCancelled: lifecycle.cancel,
+            events.AttemptFinished: _on_attempt_finished,
+            events.HeartbeatReceived: leases.renew,
+            events.TimePassed: _on_tick,
+            events.AttemptFailed: _on_attempt_failed,
+            events.FetchFailed: _on_fetch_failed,
+            events.OutputPublished: lifecycle.share,
+            events.WorkerRegistered: leases.register,
+            events.WorkerEnded: leases.end,
+            events.WorkerDrained: leases.drain,
+            events.JobSubmitted: lifecycle.submit,
+            events.JobCancelled: lifecycle.cancel,
         }
 
     @classmethod
@@ -139,7 +139,7 @@ class Scheduler:
             leases.await_holder(core, holder)
         return scheduler, scheduler._take_actions()
 
-    def handle(self, event: of.Event, now_ns: int) -> list[Action]:
+    def handle(self, event: events.Event, now_ns: int) -> list[Action]:
         """Handles an event and returns the actions to execute. ``now_ns`` is clamped so that time never decreases."""
         core = self._core
         if now_ns > core.now_ns:
@@ -281,7 +281,7 @@ class Scheduler:
         return actions
 
 
-def _on_attempt_finished(core: Core, event: of.AttemptFinished) -> None:
+def _on_attempt_finished(core: Core, event: events.AttemptFinished) -> None:
     """Frees a finished attempt's slot and commits its output, or discards the output if the attempt was cancelled."""
     worker = leases.validate_sender(core, event.worker, event.generation)
     attempt = worker.attempts.get(event.attempt) if worker is not None else None
@@ -296,7 +296,7 @@ def _on_attempt_finished(core: Core, event: of.AttemptFinished) -> None:
         core.discard(attempt)
 
 
-def _commit(core: Core, attempt: Attempt, event: of.AttemptFinished) -> None:
+def _commit(core: Core, attempt: Attempt, event: events.AttemptFinished) -> None:
     """Commits a finished attempt, cancels the task's other attempts, and advances the stage and its readers.
 
     If the job verifies tasks, the attempt is committed only if enough other workers have reported the same result.
@@ -358,7 +358,7 @@ def _exceeded_counter_limit(stage: Stage, counters: Mapping[str, int]) -> int:
     return limit if len(existing) + sum(name not in existing for name in counters) > limit else 0
 
 
-def _on_attempt_failed(core: Core, event: of.AttemptFailed) -> None:
+def _on_attempt_failed(core: Core, event: events.AttemptFailed) -> None:
     """Frees a failed attempt's slot and, unless the attempt was cancelled, applies the policy for its failure."""
     worker = leases.validate_sender(core, event.worker, event.generation)
     attempt = worker.attempts.get(event.attempt) if worker is not None else None
@@ -375,13 +375,13 @@ def _on_attempt_failed(core: Core, event: of.AttemptFailed) -> None:
         failures.fail(core, attempt, event.failure, event.text, event.record)
 
 
-def _on_fetch_failed(core: Core, event: of.FetchFailed) -> None:
+def _on_fetch_failed(core: Core, event: events.FetchFailed) -> None:
     """Handles a fetch failure reported by the coordinator or by a worker's current generation."""
     if not event.worker or leases.validate_sender(core, event.worker, event.generation) is not None:
         losses.report(core, event)
 
 
-def _on_tick(core: Core, event: of.TimePassed) -> None:
+def _on_tick(core: Core, event: events.TimePassed) -> None:
     """Runs the periodic work: lease expiry, retries, timeouts, speculation and preemption."""
     # A late tick means that the coordinator itself stalled, which must not expire the workers' leases.
     late_ns = core.now_ns - core.ticked_ns - core.config.tick_ns

@@ -46,15 +46,15 @@ class File:
         self.connection: Connection | None = None
         self.reset(source)
 
-    def reset(self, told: Input) -> None:
+    def reset(self, new_input: Input) -> None:
         """Resets the progress, and adopts the latest description of the input."""
-        self.input = told
-        self.size = told.size
+        self.input = new_input
+        self.size = new_input.size
         self.written = 0
         self.asked_to = 0
         self.damages = 0
         self.has_begun = False
-        self.holders = [place.holder for place in told.places]
+        self.holders = [place.holder for place in new_input.places]
 
     def leave_queue(self) -> None:
         """Removes the file from its holder's queue."""

@@ -67,11 +67,11 @@ class CoordinatorBackend(Protocol):
         """
         ...
 
-    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], on_done: Callable[[], None]) -> None:
         """Replicates a step's local blobs, and calls back once any successor is certain to find them."""
         ...
 
-    def confirm_leadership(self, told: Callable[[SeenLog | None], None]) -> None:
+    def confirm_leadership(self, on_done: Callable[[SeenLog | None], None]) -> None:
         """Calls back once it is certain that no newer coordinator had taken over before this call.
 
         The callback receives the status of the replicated log, or None for a standalone coordinator.
@@ -165,13 +165,13 @@ class FileBackend:
         self._listener = LoopListener(self._folder, self._listen_addresses, self._tokens, loop, admit, self._note)
         self.addresses = self._listener.addresses
 
-    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], on_done: Callable[[], None]) -> None:
         """Calls back immediately, because a successor reads the blobs from the same disk."""
-        told()
+        on_done()
 
-    def confirm_leadership(self, told: Callable[[SeenLog | None], None]) -> None:
+    def confirm_leadership(self, on_done: Callable[[SeenLog | None], None]) -> None:
         """Calls back immediately, because the directory lock excludes any other coordinator."""
-        told(None)
+        on_done(None)
 
     def stop_listening(self) -> None:
         """Stops accepting connections."""

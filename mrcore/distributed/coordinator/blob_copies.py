@@ -36,7 +36,7 @@ class _Offer(NamedTuple):
 
     message: OfferBlobs
     have: dict[str, None]  # the peers that have acknowledged the blobs
-    told: Callable[[], None]
+    on_done: Callable[[], None]
 
 
 class BlobCopies:
@@ -96,10 +96,10 @@ class BlobCopies:
 
     # ---- the leader -----------------------------------------------------------------------------------
 
-    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], on_done: Callable[[], None]) -> None:
         """Offers a step's local blobs to all peers, and calls back once a quorum has them."""
         message = OfferBlobs(step, tuple([OfferedBlob(blob.name, blob.size) for blob in blobs]))
-        self._offers[step] = _Offer(message, {}, told)
+        self._offers[step] = _Offer(message, {}, on_done)
         self._complete_if_quorum(step)
         for name in self._others:
             self._send(name, message)
@@ -107,20 +107,20 @@ class BlobCopies:
     def _complete_if_quorum(self, step: str) -> None:
         """Completes the step's offer if a majority, counting this coordinator, has its blobs."""
         if 1 + len(self._offers[step].have) > (1 + len(self._others)) // 2:
-            self._offers.pop(step).told()
+            self._offers.pop(step).on_done()
 
-    def fetch(self, blobs: Iterable[TaskBlob], told: Callable[[], None]) -> None:
+    def fetch(self, blobs: Iterable[TaskBlob], on_done: Callable[[], None]) -> None:
         """Downloads the blobs that are missing here from any peer, and calls back once all are present."""
         missing = {blob.name: blob.size for blob in blobs if blob.name not in self._store}
         if not missing:
-            return told()
+            return on_done()
         remaining = dict.fromkeys(missing)
 
         def arrived(name: str, error: MrcoreError | None) -> None:
             if error is None and name in remaining:
                 del remaining[name]
                 if not remaining:
-                    told()
+                    on_done()
 
         for name, size in missing.items():
             for peer in self._others:

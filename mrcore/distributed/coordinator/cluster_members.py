@@ -212,21 +212,23 @@ class ClusterMembers:
 
     # ---- queries from drivers -------------------------------------------------------------------------
 
-    def answer(self, question: Question, say: Callable[[View], None]) -> None:
+    def answer(self, question: Question, send_reply: Callable[[View], None]) -> None:
         """Answers a driver's query about members, the ring or the holders of a key, possibly asynchronously."""
         node = self.node
         match question:
             case AskMembers():
-                say(MembersView(() if node is None else tuple([_member_view(node, member) for member in node.members])))
+                send_reply(
+                    MembersView(() if node is None else tuple([_member_view(node, member) for member in node.members]))
+                )
             case AskRing():
-                _Survey(node, say)
+                _Survey(node, send_reply)
             case AskHolders():
                 ring_position = place_of(entry_for(question.key).encode())
                 holders = _known_holders(self._server, question.key)
                 if node is None:
-                    say(HoldersView(ring_position, "", (), 0, 0, holders))
+                    send_reply(HoldersView(ring_position, "", (), 0, 0, holders))
                 else:
-                    node.ring.look_up(ring_position, lambda lookup: say(_holders_view(lookup, holders)))
+                    node.ring.look_up(ring_position, lambda lookup: send_reply(_holders_view(lookup, holders)))
 
 
 class _Survey:

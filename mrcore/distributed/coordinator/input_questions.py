@@ -21,7 +21,7 @@ OPEN_MAX = 1000  # the limit on unanswered queries, which accumulate when worker
 class _PendingQuery(NamedTuple):
     worker: str
     number: int  # the driver's own number for the query
-    tell: Callable[[InputsFound], None]
+    send_reply: Callable[[InputsFound], None]
 
 
 class InputQuestions:
@@ -32,15 +32,17 @@ class InputQuestions:
         self._numbers = itertools.count(1)
         self._open: dict[int, _PendingQuery] = {}
 
-    def ask(self, question: FindInputs, tell: Callable[[InputsFound], None]) -> None:
+    def ask(self, question: FindInputs, send_reply: Callable[[InputsFound], None]) -> None:
         """Forwards a query to a worker on the requested host, or replies with an error if there is none."""
         hosts = self._coordinator.scheduler.hosts()
         if question.host not in hosts:
             available = ", ".join(sorted(hosts)[:10]) or "none"
-            tell(InputsFound(question.number, b"", f"no worker is on host {question.host}: there are {available}"))
+            send_reply(
+                InputsFound(question.number, b"", f"no worker is on host {question.host}: there are {available}")
+            )
             return
         number = next(self._numbers)
-        self._open[number] = _PendingQuery(hosts[question.host], question.number, tell)
+        self._open[number] = _PendingQuery(hosts[question.host], question.number, send_reply)
         if len(self._open) > OPEN_MAX:
             del self._open[next(iter(self._open))]
         self._coordinator.say(hosts[question.host], msgspec.structs.replace(question, number=number))
@@ -50,4 +52,4 @@ class InputQuestions:
         query = self._open.get(answer.number)
         if query is not None and query.worker == worker:
             del self._open[answer.number]
-            query.tell(msgspec.structs.replace(answer, number=query.number))
+            query.send_reply(msgspec.structs.replace(answer, number=query.number))

@@ -183,9 +183,9 @@ class ClusterServer:
         """Whether the coordinator is running."""
         return self.loop.is_alive and not self._is_over
 
-    def request_metrics(self, told: Callable[[str], None]) -> None:
+    def request_metrics(self, on_done: Callable[[str], None]) -> None:
         """Passes the metrics in Prometheus text format to the callback. Safe to call from any thread."""
-        self.loop.soon(lambda: told(self.metrics.text()))
+        self.loop.soon(lambda: on_done(self.metrics.text()))
 
     # ---- connections ----------------------------------------------------------------------------
 

@@ -19,7 +19,7 @@ class _Wait(NamedTuple):
     """When a step began to wait, and the last reason that was reported to its driver."""
 
     since: float
-    told: str
+    reported_reason: str
 
 
 class StepWaits:
@@ -52,8 +52,8 @@ class StepWaits:
     def _check_step(self, step: str, wait: _Wait, now: float) -> None:
         """Notifies the driver if the step has resumed, or has waited long enough for an unreported reason."""
         reason = self._waiting_reason(step)
-        if reason != wait.told and (not reason or now - wait.since >= STALL_REPORT_DELAY_S):
+        if reason != wait.reported_reason and (not reason or now - wait.since >= STALL_REPORT_DELAY_S):
             self._report(step, reason)
-            wait = wait._replace(told=reason)
+            wait = wait._replace(reported_reason=reason)
         if reason:
             self._waits[step] = wait

@@ -181,25 +181,25 @@ class DatasetCatalog:
 
     # ---- requests from drivers ---------------------------------------------------------------------------
 
-    def ask(self, question: wire.DatasetQuestion, tell: Reply) -> None:
-        """Handles a driver's dataset request, and replies through ``tell``, possibly later."""
+    def ask(self, question: wire.DatasetQuestion, send_reply: Reply) -> None:
+        """Handles a driver's dataset request, and replies through ``send_reply``, possibly later."""
         match question:
             case wire.ClaimDataset():
-                tell(self._claim(question))
+                send_reply(self._claim(question))
             case wire.CommitDataset():
-                self._commit(question, tell)
+                self._commit(question, send_reply)
             case wire.FindDataset():
                 record = self._written.get(question.name)
                 unknown = wire.DatasetFound("", 0, b"", (), (), (), _no_such_dataset_message(question.name))
-                tell(unknown if record is None else _describe_parts(record, self._key(record.id), self._upkeep))
+                send_reply(unknown if record is None else _describe_parts(record, self._key(record.id), self._upkeep))
             case wire.ListDatasets():
                 summaries = [_summarize(dataset, self._upkeep) for _, dataset in sorted(self._written.items())]
-                tell(wire.DatasetsSeen(tuple(summaries)))
+                send_reply(wire.DatasetsSeen(tuple(summaries)))
             case wire.RemoveDataset():
                 existing = self._coordinator.scheduler.ledger.datasets.get(question.name)
                 if existing is None or question.dataset not in ("", existing.id):
-                    return tell(wire.DatasetRemoved(_no_such_dataset_message(question.name)))
-                self._removals[existing.id] = tell
+                    return send_reply(wire.DatasetRemoved(_no_such_dataset_message(question.name)))
+                self._removals[existing.id] = send_reply
                 self._coordinator.keep(DatasetRemoved(question.name))
         return None
 
@@ -238,27 +238,29 @@ class DatasetCatalog:
             self._send_key(name, message.dataset)
         return wire.DatasetClaimed(key, tuple([present[name] for name in upload_targets]))
 
-    def _commit(self, message: wire.CommitDataset, tell: Reply) -> None:
+    def _commit(self, message: wire.CommitDataset, send_reply: Reply) -> None:
         """Validates a commit request, and starts or continues replicating the dataset. Safe to repeat."""
         existing = self._written.get(message.name)
         is_past = message.dataset in self._coordinator.scheduler.ledger.past  # written, and removed since
         if is_past or (existing is not None and existing.id == message.dataset):
-            return tell(wire.DatasetProgress(True, (), self._upkeep.hosts()))
+            return send_reply(wire.DatasetProgress(True, (), self._upkeep.hosts()))
         names = [part.name for part in message.parts]
         error = self._try_claim_name(message.name, message.dataset, replaces=message.replaces)
         if not error and len(set(names)) < len(names):
             error = "two parts of a dataset have the same name: give them others"
         if error:
-            return tell(wire.DatasetProgress(False, error=error))
+            return send_reply(wire.DatasetProgress(False, error=error))
         pending = self._pending.get(message.dataset)
         previous = pending
         if previous is None and len(self._pending) >= PENDING_MAX:
-            return tell(wire.DatasetProgress(False, error="too many datasets are written at a time: try again later"))
+            return send_reply(
+                wire.DatasetProgress(False, error="too many datasets are written at a time: try again later")
+            )
         if pending is None or pending.record is None:
             pending = _Pending(message, self._key(message.dataset))
             self._pending[message.dataset] = pending
             pending.last_failure = "" if previous is None else previous.last_failure
-        pending.reply = tell
+        pending.reply = send_reply
         pending.reply_deadline = self._time.monotonic() + ANSWER_S
         self._refresh_workers()
         return self._advance_commit(pending)

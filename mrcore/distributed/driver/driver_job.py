@@ -193,9 +193,9 @@ class DriverJob:
         """Returns a task's committed attempt. The attempt number is negative if there is none."""
         return AttemptId(step, 0, task, self._ledgers[step].jobs[step].stages[0].attempts[task])
 
-    def prove(self, step: str, told: Callable[[object], None]) -> None:
+    def prove(self, step: str, on_done: Callable[[object], None]) -> None:
         """Requests the coordinators' signed proof of a finished step, and passes it, or None, to the callback."""
-        self._link.prove(step, self._ledgers[step].jobs[step].stages[0], told)
+        self._link.prove(step, self._ledgers[step].jobs[step].stages[0], on_done)
 
     def end(self, step: str) -> None:
         """Ends a step whose outputs are no longer needed, and drops its state."""

@@ -68,9 +68,9 @@ class DriverLink(ReconnectingConnection):
         """Submits a step. The coordinator then requests its files."""
         self.say(SubmitStep(step, encode_submission(submission)))
 
-    def prove(self, step: str, stage: StageLedger, told: Callable[[object], None]) -> None:
+    def prove(self, step: str, stage: StageLedger, on_done: Callable[[object], None]) -> None:
         """Passes the proof of a finished step's outputs to the callback: None, as only PBFT coordinators sign."""
-        told(None)
+        on_done(None)
 
     def pass_on(self, message: ToDriver) -> None:
         """Delivers a message to the owner."""

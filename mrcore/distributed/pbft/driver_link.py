@@ -67,7 +67,7 @@ class OrderedDriverLink(DriverLink):
         else:
             super().pass_on(message)
 
-    def prove(self, step: str, stage: StageLedger, told: Callable[[object], None]) -> None:
+    def prove(self, step: str, stage: StageLedger, on_done: Callable[[object], None]) -> None:
         """Collects a quorum of signatures for a step's outputs, and passes the proof, or None, to the callback."""
         outputs = certified(stage)
         checks = tuple(stage.checks)
@@ -75,7 +75,7 @@ class OrderedDriverLink(DriverLink):
         self._group.proofs.ask(
             step,
             statement(step, outputs),
-            lambda signatures: told(SignedStep(step, outputs, checks, members, signatures) if signatures else None),
+            lambda signatures: on_done(SignedStep(step, outputs, checks, members, signatures) if signatures else None),
         )
 
 

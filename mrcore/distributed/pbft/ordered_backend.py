@@ -178,14 +178,14 @@ class OrderedBackend:
         """Stores the server's connection handler, which the state machine calls."""
         self.admit = admit
 
-    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], on_done: Callable[[], None]) -> None:
         """Starts downloading missing blobs, and calls back at once: the driver has ensured that a quorum has them."""
         self._files.fetch_missing_blobs(step, blobs)
-        told()
+        on_done()
 
-    def confirm_leadership(self, told: Callable[[SeenLog | None], None]) -> None:
+    def confirm_leadership(self, on_done: Callable[[SeenLog | None], None]) -> None:
         """Calls back immediately, because every request that runs here has gone through consensus."""
-        told(None)
+        on_done(None)
 
     def stop_listening(self) -> None:
         """Does nothing."""

@@ -133,9 +133,9 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         self._next_tick_ns = 0
         self._was_behind = False
 
-    def request_metrics(self, told: Callable[[str], None]) -> None:
+    def request_metrics(self, on_done: Callable[[str], None]) -> None:
         """Passes the metrics of the cluster and of this process to the callback. Safe to call from any thread."""
-        self.loop.soon(lambda: told(self.machine.metrics() + self.runner.times.text()))
+        self.loop.soon(lambda: on_done(self.machine.metrics() + self.runner.times.text()))
 
     def _verify(self, signer: int | str, data: bytes, signature: bytes) -> bool:
         """Verifies the signature of a coordinator or a client."""

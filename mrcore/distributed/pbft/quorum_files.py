@@ -40,7 +40,7 @@ class ReplicaConnections(Protocol):
 class _Offer(NamedTuple):
     message: OfferBlobs
     have: dict[int, None]
-    told: Callable[[], None]
+    on_done: Callable[[], None]
 
 
 class QuorumFiles:
@@ -81,12 +81,12 @@ class QuorumFiles:
     def due(self) -> float:
         return min(self._offer_again, self._piece_deadline)
 
-    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], on_done: Callable[[], None]) -> None:
         """Offers a step's files to all coordinators, and calls back once a quorum has them."""
         if not blobs:
-            return told()
+            return on_done()
         message = OfferBlobs(step, tuple([OfferedBlob(blob.name, blob.size) for blob in blobs]))
-        self._offers[step] = _Offer(message, {}, told)
+        self._offers[step] = _Offer(message, {}, on_done)
         self._offer_again = time.monotonic() + OFFER_S
         return self._connections.broadcast(message)
 
@@ -118,7 +118,7 @@ class QuorumFiles:
                 offer = self._offers[step]
                 offer.have[number] = None
                 if len(offer.have) >= self._quorum:
-                    self._offers.pop(step).told()
+                    self._offers.pop(step).on_done()
             case AskPiece() if sum(number in requesters for requesters in self._askers.values()) < ASKS_MAX:
                 self._askers.setdefault((message.blob, message.offset), {})[number] = None
                 self._on_file_message(message)
@@ -150,7 +150,7 @@ class _PendingProof(NamedTuple):
 
     said: bytes
     signatures: dict[int, bytes]
-    told: Callable[[dict[int, bytes]], None]
+    on_done: Callable[[dict[int, bytes]], None]
     until: float
 
 
@@ -175,12 +175,12 @@ class QuorumProofs:
         self._pending: dict[str, _PendingProof] = {}
         self.due = NEVER
 
-    def ask(self, step: str, said: bytes, told: Callable[[dict[int, bytes]], None]) -> None:
+    def ask(self, step: str, said: bytes, on_done: Callable[[dict[int, bytes]], None]) -> None:
         """Requests signatures for a step. ``said`` is the statement to sign, as the client computed it.
 
         The callback receives a quorum of valid signatures, or none on timeout.
         """
-        self._pending[step] = _PendingProof(said, {}, told, time.monotonic() + PROOF_S)
+        self._pending[step] = _PendingProof(said, {}, on_done, time.monotonic() + PROOF_S)
         self._connections.broadcast(AskProof(step))
         self.due = time.monotonic() + PROOF_AGAIN_S
 
@@ -190,7 +190,7 @@ class QuorumProofs:
         if pending is not None and self._verify(number, pending.said, message.signature):
             pending.signatures[number] = message.signature
             if len(pending.signatures) >= self._quorum:
-                self._pending.pop(message.step).told(pending.signatures)
+                self._pending.pop(message.step).on_done(pending.signatures)
 
     def work(self, now: float) -> None:
         """Repeats the pending requests, and fails those that have timed out."""
@@ -199,6 +199,6 @@ class QuorumProofs:
         self.due = now + PROOF_AGAIN_S if self._pending else NEVER
         for step, pending in list(self._pending.items()):
             if now >= pending.until:
-                self._pending.pop(step).told({})
+                self._pending.pop(step).on_done({})
             else:
                 self._connections.broadcast(AskProof(step))

@@ -23,7 +23,7 @@ class _PendingStatus(NamedTuple):
     """The replies received so far, by replica number, and the callback that waits for them."""
 
     found: dict[int, ReplicaStatus]
-    told: Callable[[SeenLog], None]
+    on_done: Callable[[SeenLog], None]
 
 
 class StatusQuery:
@@ -43,9 +43,9 @@ class StatusQuery:
         self._pending: _PendingStatus | None = None
         self.due = NEVER
 
-    def ask(self, told: Callable[[SeenLog], None]) -> None:
+    def ask(self, on_done: Callable[[SeenLog], None]) -> None:
         """Queries all replicas, and passes their combined status to the callback."""
-        self._pending = _PendingStatus({}, told)
+        self._pending = _PendingStatus({}, on_done)
         self.due = time.monotonic() + ANSWER_S
         self._connections.broadcast(AskReplicaStatus())
 
@@ -77,7 +77,7 @@ class StatusQuery:
             )
             for number, address in enumerate(self._addresses)
         ]
-        query.told(SeenLog(view, last_executed, tuple(coordinators), has_views=True))
+        query.on_done(SeenLog(view, last_executed, tuple(coordinators), has_views=True))
 
 
 def _median(numbers: list[int]) -> int:

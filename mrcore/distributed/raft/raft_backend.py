@@ -49,14 +49,14 @@ class Leader(Protocol):
     blobs: BlobStore
     addresses: tuple[str, ...]
 
-    def propose(self, term: int, data: Sequence[bytes], told: Callable[[int], None]) -> None:
+    def propose(self, term: int, data: Sequence[bytes], on_done: Callable[[int], None]) -> None:
         """Appends entries, and calls back with the last index once committed, or with 0 if leadership is lost."""
         ...
 
     def compact(self, term: int, index: int, data: bytes) -> None: ...
-    def read(self, term: int, told: Callable[[int], None]) -> None: ...
+    def read(self, term: int, on_done: Callable[[int], None]) -> None: ...
     def describe(self) -> SeenLog: ...
-    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None: ...
+    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], on_done: Callable[[], None]) -> None: ...
 
 
 class RaftLog:
@@ -185,17 +185,17 @@ class RaftBackend:
         known.connection.move(self._loop.watch)
         self._loop.soon(lambda: admit(known))
 
-    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], on_done: Callable[[], None]) -> None:
         """Replicates a step's blobs, and calls back on the server's loop once a quorum has them."""
-        self._leader.replicate_blobs(step, blobs, lambda: self._loop.soon(told))
+        self._leader.replicate_blobs(step, blobs, lambda: self._loop.soon(on_done))
 
-    def confirm_leadership(self, told: Callable[[SeenLog | None], None]) -> None:
+    def confirm_leadership(self, on_done: Callable[[SeenLog | None], None]) -> None:
         """Confirms leadership with a quorum, and then calls back. If leadership is lost, it never calls back."""
 
         def answer(index: int) -> None:
             if index:
                 log = self._leader.describe()
-                self._loop.soon(lambda: told(log))
+                self._loop.soon(lambda: on_done(log))
 
         self._leader.loop.soon(lambda: self._leader.read(self._log.term, answer))
 

@@ -62,7 +62,7 @@ class _Proposal(NamedTuple):
     """Proposed entries that are not committed yet."""
 
     last: int  # index of the last one
-    told: Callable[[int], None]
+    on_done: Callable[[int], None]
 
 
 class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
@@ -118,9 +118,9 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         self.replica: Replica | None = self._retention.replica_of(disk.state.snapshot)
         self.runner = RaftRunner(self.loop, self.links.me, disk, config, self)
 
-    def request_metrics(self, told: Callable[[str], None]) -> None:
+    def request_metrics(self, on_done: Callable[[str], None]) -> None:
         """Passes the cluster's metrics to the callback, or "" on a follower. Safe to call from any thread."""
-        told("") if (server := self.server) is None else server.request_metrics(told)
+        on_done("") if (server := self.server) is None else server.request_metrics(on_done)
 
     # ---- Raft actions: see mrcore.distributed.raft.raft_runner.RunnerOwner --------------------------------
     # The runner is not reentrant, so these must not call it.
@@ -140,7 +140,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
                 self.loop.soon(self._compact)
         while self._proposals and self._proposals[0].last <= self._applied:
             proposal = self._proposals.pop(0)
-            proposal.told(proposal.last)
+            proposal.on_done(proposal.last)
 
     def restore(self, action: Restore) -> None:
         """Installs a snapshot from the leader."""
@@ -166,7 +166,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         self._proposals = []
         self._takeover = None
         for proposal in proposals:
-            proposal.told(0)
+            proposal.on_done(0)
         self._files.soon(self._copies.abandon_offers)
         if self.server is not None:
             self._note("no longer the leader: another coordinator takes over all jobs")
@@ -248,13 +248,13 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         node = self.runner.node
         return not self._is_over and (node.role, node.term) == (RaftRole.LEADER, term)
 
-    def propose(self, term: int, data: Sequence[bytes], told: Callable[[int], None]) -> None:
+    def propose(self, term: int, data: Sequence[bytes], on_done: Callable[[int], None]) -> None:
         """Appends entries, and calls back with the last index once committed, or with 0 if leadership is lost."""
         index = self.runner.propose(data) if self.leads(term) else 0
         if not index or index <= self._applied:
-            told(index)
+            on_done(index)
         else:
-            self._proposals.append(_Proposal(index, told))
+            self._proposals.append(_Proposal(index, on_done))
 
     def compact(self, term: int, index: int, data: bytes) -> None:
         """Replaces the entries up to ``index`` with a snapshot, if this coordinator still leads in ``term``."""
@@ -262,9 +262,9 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
             self._snapshot_bytes = len(data)
             self.runner.compact(index, data)
 
-    def read(self, term: int, told: Callable[[int], None]) -> None:
+    def read(self, term: int, on_done: Callable[[int], None]) -> None:
         """Calls back with the read index once a quorum confirms leadership in ``term``, or with 0 if it is lost."""
-        self.runner.read(lambda index: told(index if self.leads(term) else 0))
+        self.runner.read(lambda index: on_done(index if self.leads(term) else 0))
 
     def describe(self) -> SeenLog:
         """Returns the status of all replicas."""
@@ -277,13 +277,13 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         ]
         return SeenLog(node.term, node.commit, tuple(coordinators))
 
-    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+    def replicate_blobs(self, step: str, blobs: Sequence[TaskBlob], on_done: Callable[[], None]) -> None:
         """Replicates a step's blobs, and calls back once a quorum has them. Safe to call from any thread."""
-        self._files.soon(lambda: self._copies.replicate_blobs(step, blobs, told))
+        self._files.soon(lambda: self._copies.replicate_blobs(step, blobs, on_done))
 
-    def fetch(self, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
+    def fetch(self, blobs: Sequence[TaskBlob], on_done: Callable[[], None]) -> None:
         """Downloads any of the blobs that are missing from the peers, and calls back once all are here."""
-        self._files.soon(lambda: self._copies.fetch(blobs, told))
+        self._files.soon(lambda: self._copies.fetch(blobs, on_done))
 
     # ---- connections --------------------------------------------------------------------------------------------
 

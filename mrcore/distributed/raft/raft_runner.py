@@ -109,10 +109,10 @@ class RaftRunner:
             with contextlib.suppress(UsageError):  # the node cannot accept this change yet
                 self._execute_actions(self.node.change(group, time.monotonic_ns())[1])
 
-    def read(self, told: Callable[[int], None]) -> None:
+    def read(self, on_done: Callable[[int], None]) -> None:
         """Confirms leadership, and calls back with the current commit index, or with 0 if another node leads."""
         number = next(self._numbers)
-        self._reads[number] = told
+        self._reads[number] = on_done
         self._execute_actions(self.node.read(number, time.monotonic_ns()))
 
     def compact(self, index: int, data: bytes) -> None:

@@ -13,14 +13,16 @@ cancels it. A worker therefore need not wait for an fsync between two tasks. An 
 
 from __future__ import annotations
 
-from mrcore.scheduler import actions as of
+from mrcore.scheduler import actions as action_types
 from mrcore.scheduler.records import JobAdmitted
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-_MUST_PRECEDE_START = of.GrantLease | of.RevokeLease | of.ResumeAttempt | of.CancelAttempt
+_MUST_PRECEDE_START = (
+    action_types.GrantLease | action_types.RevokeLease | action_types.ResumeAttempt | action_types.CancelAttempt
+)
 
 
 class EarlyStarts:
@@ -33,7 +35,7 @@ class EarlyStarts:
         self._jobs: set[str] = set()
         self._workers: set[str] = set()
 
-    def wait(self, actions: Sequence[of.Action]) -> None:
+    def wait(self, actions: Sequence[action_types.Action]) -> None:
         """Blocks early starts that would overtake ``actions``, whose records are being written."""
         for action in actions:
             self._block_dependents(action)
@@ -43,27 +45,29 @@ class EarlyStarts:
         self._jobs.clear()
         self._workers.clear()
 
-    def _block_dependents(self, action: of.Action) -> None:
+    def _block_dependents(self, action: action_types.Action) -> None:
         """Blocks early starts for the job or worker of a pending action, if starts must not overtake it."""
-        if isinstance(action, of.AppendJournal):
+        if isinstance(action, action_types.AppendJournal):
             if isinstance(action.record, JobAdmitted):
                 self._jobs.add(action.record.job)
         elif isinstance(action, _MUST_PRECEDE_START):
             self._workers.add(action.worker)
 
-    def pick(self, actions: Sequence[of.Action]) -> tuple[list[of.StartAttempt], list[of.Action]]:
+    def pick(
+        self, actions: Sequence[action_types.Action]
+    ) -> tuple[list[action_types.StartAttempt], list[action_types.Action]]:
         """Splits pending actions into the attempts that may start now and the actions that wait for the journal."""
-        early: list[of.StartAttempt] = []
-        deferred: list[of.Action] = []
+        early: list[action_types.StartAttempt] = []
+        deferred: list[action_types.Action] = []
         for action in actions:
-            if isinstance(action, of.StartAttempt) and self._can_start_early(action):
+            if isinstance(action, action_types.StartAttempt) and self._can_start_early(action):
                 early.append(action)
             else:
                 self._block_dependents(action)
                 deferred.append(action)
         return early, deferred
 
-    def _can_start_early(self, start: of.StartAttempt) -> bool:
+    def _can_start_early(self, start: action_types.StartAttempt) -> bool:
         """Whether an attempt depends on no pending journal record and would overtake no pending message."""
         is_unblocked = start.worker not in self._workers and start.attempt.job not in self._jobs
         return is_unblocked and not (start.inputs_total or start.skip or start.is_check)
