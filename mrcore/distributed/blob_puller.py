@@ -26,7 +26,7 @@ class _PendingBlob(NamedTuple):
     """The size of a requested blob, and the callbacks that wait for it."""
 
     size: int
-    told: list[Callable[[MrcoreError | None], None]]
+    callbacks: list[Callable[[MrcoreError | None], None]]
 
 
 class BlobPuller:
@@ -57,7 +57,7 @@ class BlobPuller:
         if name in self._store or self._store.unwritten(name):
             on_done(None)
             return
-        self._pending.setdefault(name, _PendingBlob(size, [])).told.append(on_done)
+        self._pending.setdefault(name, _PendingBlob(size, [])).callbacks.append(on_done)
         self._request_pieces()
 
     def receive_piece(self, piece: BlobPiece) -> None:
@@ -142,7 +142,7 @@ class BlobPuller:
             self._run_callbacks(writer.name, error)
 
     def _run_callbacks(self, name: str, error: MrcoreError | None) -> None:
-        for callback in self._pending.pop(name).told:
+        for callback in self._pending.pop(name).callbacks:
             callback(error)
 
 
