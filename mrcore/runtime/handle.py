@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
+import math
 import threading
+import time
 from typing import Generic
 
 from mrcore.errors import JobCancelledError, MrcoreError, short_tracebacks
@@ -39,6 +42,29 @@ STOP_S = 2.0
 """Seconds that an interrupted caller waits for the job's processes to end."""
 EVENTS_KEPT = 10_000
 """How many of a job's first events are kept. A late listener receives these, followed by new events."""
+_SIGNAL_CHECK_INTERVAL_S = 0.25  # the longest delay of a Ctrl-C that did not wake the waiting thread
+
+
+def wait_interruptibly(event: threading.Event, timeout_s: float | None = None) -> bool:
+    """Waits like ``event.wait(timeout_s)``, but never misses a Ctrl-C.
+
+    A signal does not wake a waiting thread if it arrives just before the wait, or if another thread receives it. Python
+    then runs the signal's handler only after the wait, so this function waits in short intervals.
+    """
+    deadline = math.inf if timeout_s is None else time.monotonic() + timeout_s
+    while (remaining_s := deadline - time.monotonic()) > _SIGNAL_CHECK_INTERVAL_S:
+        if event.wait(_SIGNAL_CHECK_INTERVAL_S):
+            return True
+    return event.wait(remaining_s)
+
+
+def _get_interruptibly(events: queue.SimpleQueue[JobEvent]) -> JobEvent:
+    """Returns the next event of a queue, waiting in short intervals like :func:`wait_interruptibly`."""
+    import queue
+
+    while True:
+        with contextlib.suppress(queue.Empty):
+            return events.get(timeout=_SIGNAL_CHECK_INTERVAL_S)
 
 
 class JobHandle(Generic[R]):
@@ -140,7 +166,7 @@ class JobHandle(Generic[R]):
         if self._thread is None and not self._done.is_set():
             return self._run()
         try:
-            if not self._done.wait(timeout):
+            if not wait_interruptibly(self._done, timeout):
                 raise TimeoutError(f"job {self.id} is still running after {timeout} seconds")
         except KeyboardInterrupt:
             self._interrupt()
@@ -194,7 +220,7 @@ class JobHandle(Generic[R]):
         yield from batch
         while not (batch and isinstance(batch[-1], Ended)):
             try:
-                batch = [follower.get()]
+                batch = [_get_interruptibly(follower)]
             except KeyboardInterrupt:
                 self._interrupt()
                 raise

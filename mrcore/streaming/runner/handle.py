@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 
 from mrcore.errors import MrcoreError, UsageError, short_tracebacks
-from mrcore.runtime.handle import JobHandle
+from mrcore.runtime.handle import JobHandle, wait_interruptibly
 from mrcore.runtime.job_control import has_interrupt_ended_program
 from mrcore.streaming.runner.run import StreamResult
 from mrcore.streaming.runner.standby import run_in_turn
@@ -124,13 +124,13 @@ class StreamHandle(JobHandle[StreamResult]):
     def _wait_for_loop(self) -> StreamLoop:
         """Waits until the stream has started and returns its loop, or raises if it ends without starting."""
         while (loop := self._loop) is None:
-            if self._is_open.wait() and self._loop is None and self._is_open.is_set():
+            if wait_interruptibly(self._is_open) and self._loop is None and self._is_open.is_set():
                 self.wait()  # raises the error that prevented the start
                 raise UsageError(
                     "the stream has ended while this process was still a standby: call this method in the process "
                     "that ran the stream"
                 )
-        self._is_open.wait()
+        wait_interruptibly(self._is_open)
         return loop
 
     @property
@@ -215,7 +215,7 @@ class StreamHandle(JobHandle[StreamResult]):
         """Handles Ctrl-C by stopping the stream, which would otherwise never end. A second Ctrl-C ends the wait."""
         try:
             self.ask_to_end(drains=False)
-            self._done.wait()
+            wait_interruptibly(self._done)
         except KeyboardInterrupt as interrupt:
             raise interrupt from None  # the first interrupt's traceback has only mrcore frames
 

@@ -96,7 +96,8 @@ def test_a_stream_runs_even_if_it_cannot_listen(tmp_path, monkeypatch):
 
 
 def test_an_interrupted_wait_stops_the_stream(stream):
-    threading.Timer(0.05, os.kill, (os.getpid(), signal.SIGINT)).start()
+    # The timer's own thread receives the signal, so that it does not wake the waiting thread.
+    threading.Timer(0.05, signal.raise_signal, (signal.SIGINT,)).start()
     with pytest.raises(KeyboardInterrupt):
         stream.wait()
     assert stream.status == "succeeded"
