@@ -81,7 +81,7 @@ class RowAggregate(msgspec.Struct, frozen=True, array_like=True):
         return f"{HIDDEN}bucket {self.column}" if self.function == "approx_quantile" else ""
 
     def __str__(self) -> str:
-        # See plan.text_numbers.
+        # Strip the prefix of hidden columns, so that the user's own column names are shown.
         arguments = [argument.rpartition(HIDDEN)[2] for argument in (self.column, self.argument) if argument]
         return f"{self.name}={self.function}({', '.join(arguments)})"
 
@@ -129,7 +129,7 @@ class Grouping(msgspec.Struct, frozen=True, array_like=True, dict=True):
         return (*keys, *map(self._result_of, self.aggregates))
 
     def _result_of(self, aggregate: RowAggregate) -> Column:
-        """Returns an aggregate's result column. It has the input's type unless the function fixes another."""
+        """Returns an aggregate's result column. It has the input's type unless the function has a fixed result type."""
         definition = aggregate.definition
         if aggregate.as_cells:
             return Column(aggregate.name, nested_type(list_layout(self.type_of(aggregate.column))))
@@ -364,7 +364,11 @@ class Clock(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="cl
         return self.disorder >= 0 or self.future >= 0 or bool(self.ids)
 
     def horizons_of(self, path: bytes | str | None) -> tuple[int, tuple[tuple[int, int], ...]]:
-        """Returns ``horizon`` and ``later`` of a file; see :class:`mrcore.windowing.watermarks.PartitionClock`."""
+        """Returns a file's first horizon and its later ones, as ``(count of future-dated rows, new horizon)`` pairs.
+
+        A horizon is the latest event time that may advance the watermark; see
+        :class:`mrcore.windowing.watermarks.PartitionClock`.
+        """
         if self.horizons and path and (horizons := dict(self.horizons).get(xxh3_64_intdigest(os.fsencode(path)))):
             return horizons[0][1], horizons[1:]  # a topic partition uses the hash of its URL as its inode
         with contextlib.suppress(OSError):  # the file's reader reports this error
@@ -558,7 +562,10 @@ def _computed(name: str, expression: Expression, kind: str) -> Column:
 
 
 def with_last_named(columns: Iterable[Column], steps: Sequence[RowStep]) -> tuple[RowStep, ...]:
-    """Rewrites the last :class:`Select` of each chain to list all its output columns, instead of using ``keeps``."""
+    """Rewrites the last :class:`Select` of each run of projections to list all its output columns.
+
+    The listed columns replace ``keeps``, which passes the other columns through implicitly. Filters do not end a run.
+    """
     rewritten = list(steps)
     schema = {column.name: column for column in columns}
     if not any(isinstance(step, Select) and step.keeps for step in steps):

@@ -181,7 +181,7 @@ def _bound_of(operation: str, a: int, b: int, c: int) -> int:
 
 
 def _fold_decimal_product(factors: list[int | Lit], kind: str) -> Lit | None:
-    """Constant-folds the product of two literals, as rescaling a decimal creates. Returns None for other factors."""
+    """Constant-folds a product of two literals that rescales a decimal. Returns None if it cannot be folded."""
     a, b = [factor.value if isinstance(factor, Lit) else None for factor in factors]
     return Lit(a * b, kind) if type(a) is int and type(b) is int and abs(a * b) <= INT_MAX and kind != "int" else None
 

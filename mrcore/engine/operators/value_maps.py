@@ -45,7 +45,7 @@ def with_value_maps(steps: Sequence[Step], constants: Mapping[int, Any], results
         return None if constants.get(test.b) is None else (test.a, constants[test.b])
 
     def fused(step: Step) -> Step:
-        """Returns the lookup that replaces the chain along this step's else branches, or the step if it is short."""
+        """Returns a hash lookup for the if/else-if chain that starts at ``step``, or ``step`` if the chain is short."""
         if (first_case := case_of(step)) is None:
             return step
         compared = first_case[0]
