@@ -83,10 +83,11 @@ def run_graph(
 def run_ends(
     graph: StageGraph, options: Options, sinks: Sequence[Sink | None], control: JobControl | None = None
 ) -> JobResults:
-    """Runs a stage graph and commits the outputs of its end stages to their sinks, either all or none.
+    """Runs a stage graph and commits its results to their sinks, either all or none.
 
-    For an end without a sink, the result holds its elements or its number. If this function raises an exception, no
-    output is published and no process or work file remains, except the files that a later run needs to resume the job.
+    Each result comes from an end stage (``graph.ends``). If that stage has no sink, its elements or the number that it
+    computed are returned to the caller. If this function raises an exception, no output is published and no process or
+    work file remains, except the files that a later run needs to resume the job.
 
     Args:
         sinks: one sink per end, optionally followed by a sink for the reports of a corpus job, which is committed with
@@ -133,9 +134,10 @@ def run_ends(
 
 
 def _with_skips_of_cuts(graph: StageGraph, options: Options) -> Options:
-    """Returns options that let a job over a stream's source offsets skip as many bad rows as the stream did.
+    """Returns options that let a batch job skip as many bad rows as a stream did on the same input.
 
-    A skip limit set by the user is left unchanged.
+    This applies to inputs limited to a cut: the source offsets up to which a stream has read. A skip limit set by the
+    user is left unchanged.
     """
     cuts = [files.cut for files in graph.inputs if files.cut]
     if not cuts or options.retries.skip_bad != 0:
@@ -381,7 +383,7 @@ def _enter_cluster(steps: StageSteps) -> None:
 
 
 def _needed_stages(steps: StageSteps) -> set[int]:
-    """Returns the stages whose output a resumed run needs: the end stages, and the inputs of unfinished stages."""
+    """Returns the stages whose output a resumed run needs: the job's results, and the inputs of unfinished stages."""
     stages = steps.graph.stages
     needed = set(steps.graph.ends)
     # The driver samples the intermediate files of corpus steps, even for a stage that is already done.

@@ -239,6 +239,7 @@ def input_states(inputs: Sequence[Input]) -> tuple[InputState, ...]:
 
 
 def _state_of(source: Input) -> InputState:
+    """Returns the path, size, modification time and inode by which a resuming run detects a changed input."""
     if source.messages is not None:  # its state is recorded in Identity.partitions
         return InputState(source.path, 0, 0, 0)
     if source.state is None or source.size is None:
