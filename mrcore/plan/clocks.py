@@ -79,7 +79,11 @@ def without_times(timed: Node, original: Node) -> Node:
 
 
 def clocked(plan: Node, method: str = "window") -> Node:
-    """Returns the plan with the event-time columns added. Raises the same errors as :func:`timed_branches`."""
+    """Returns the plan with hidden columns added for each row's event time and watermark.
+
+    Raises:
+        UsageError: the rows have no event time, or are no longer in file order.
+    """
     branches = timed_branches(plan, method, with_order=False)
     if len(branches) == 1:
         return branches[0]

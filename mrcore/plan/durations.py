@@ -64,9 +64,10 @@ def in_common_unit(values: Sequence[Value]) -> Sequence[Value]:
 
 
 def _as_multiple(value: Value, units: Sequence[str]) -> Value:
-    """Returns a scaled duration, treating its factor as a plain multiplier unless it converts to the other unit.
+    """Decides whether a duration's constant factor is a unit conversion, and returns the value marked accordingly.
 
-    ``days * 86400 + seconds`` converts days to seconds. ``days * 24 + seconds`` can only mean 24 times as long.
+    In ``days * 86400 + seconds`` the factor converts days to seconds, so the value is returned unchanged. In ``days *
+    24 + seconds`` it can only mean 24 times as long, so the value is marked as still being in days.
 
     Args:
         units: the units of the unscaled operands that ``value`` is combined with.
@@ -77,7 +78,7 @@ def _as_multiple(value: Value, units: Sequence[str]) -> Value:
 
 
 def _as_duration(value: Value) -> Value:
-    """Returns a scaled duration with its factors treated as multipliers instead of as a unit conversion.
+    """Returns the duration marked as still having its original unit: ``days * 24`` is then days, not hours.
 
     A power of a duration, whose scale is 0, remains a plain number.
     """
@@ -99,6 +100,7 @@ def _literal_microseconds(value: Value) -> int | None:
 
 
 def _literal(count: float, unit: str) -> Value:
+    """Returns a literal duration of ``count`` in the given unit."""
     return evaluate(NO_COLUMNS, annotated(Lit(count), LogicalType(unit)))
 
 

@@ -206,6 +206,7 @@ def show_node(node: Node, max_chars: int = EXPRESSION_MAX) -> str:
 
 
 def _show_function(node: nodes.Apply) -> str:
+    """Returns the API call that added a function to the plan, such as ``map(parse)`` or ``keys()``."""
     # Checked first, to avoid needless imports.
     is_builtin = str(getattr(node.code, "__module__", "")).startswith("mrcore.")
     return (
@@ -252,6 +253,7 @@ def show_aggregates(aggregates: tuple[RowAggregate, ...]) -> str:
 
 
 def _show_subset(node: nodes.Limit | nodes.Best | nodes.Sample) -> str:
+    """Returns the ``limit()``, ``sample()`` or ``group_by().top()`` call that built a node."""
     if isinstance(node, nodes.Limit):
         return f"limit({node.limit})"
     if isinstance(node, nodes.Sample):
