@@ -25,13 +25,19 @@ _NARROW = {**dict(zip(WIDE_DECIMALS, DECIMALS, strict=False)), "uuid": "string"}
 
 
 def _narrow(column: Column, by: tuple[str, ...]) -> Column:
-    """Returns the column, with a narrower type if it is wide and among the partition columns ``by``."""
+    """Returns the column, with a type that native code can write as a directory name if ``by`` names it.
+
+    Wide decimals become narrow decimals, and UUIDs become strings. Other types are unchanged.
+    """
     is_wide = column.name in by and column.type in _NARROW
     return replace(column, type=_NARROW[column.type], arrow="") if is_wide else column
 
 
 def _with_narrow(node: Node, by: tuple[str, ...]) -> Node:
-    """Returns the node, with the partition columns ``by`` narrowed if it is a table scan."""
+    """Returns a table scan with :func:`_narrow` applied to its columns. Other nodes are returned unchanged.
+
+    The scan then reads the partition columns ``by`` in types that native code can write as directory names.
+    """
     return (
         replace(node, columns=tuple([_narrow(column, by) for column in node.columns]))
         if isinstance(node, Table)

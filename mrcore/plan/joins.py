@@ -25,7 +25,7 @@ FILTERABLE_SIDES = {
 
 
 def side_that_keeps_order(maintain_order: object, how: str) -> str:
-    """Returns ``maintain_order`` of a :class:`~mrcore.plan.nodes.Join`, given the argument of ``join()``.
+    """Returns the side whose row order a join keeps ("left", "right" or ""), given the argument of ``join()``.
 
     Raises:
         UsageError: the argument is not one of the accepted values.

@@ -171,7 +171,10 @@ def field_paths(rows: Node, names: Iterable[object]) -> dict[str, Expression]:
 
 
 def with_field_columns(rows: Node, names: Iterable[object]) -> Node:
-    """Returns a plan that adds a column for each of the :func:`field_paths`, for steps that accept only names."""
+    """Returns a plan that extracts nested fields, such as ``a.b``, into columns, for steps that accept only names.
+
+    Fields that can already be read by name are skipped.
+    """
     columns = tuple([(name, fit_lists(rows, call)) for name, call in field_paths(rows, names).items()])
     return Select(rows, columns, keeps=True) if columns else rows
 

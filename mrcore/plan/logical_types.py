@@ -209,6 +209,7 @@ def _type_of(call: Call, arguments: Sequence[Value]) -> str:
 
 
 def _logical_type_of(operation: str, arguments: Sequence[Value]) -> LogicalType:
+    """Returns the logical type (duration unit or time zone) of an operation's result."""
     first = arguments[0].logical
     if operation == ANNOTATE:
         return LogicalType._make(map(literal_in, arguments[1:]))
@@ -274,7 +275,7 @@ def _lineage_of(operation: str, kind: str, logical: LogicalType, arguments: Sequ
 
 
 def _is_sort_key(value: Expression) -> bool:
-    """Whether a value is the first part of :func:`mrcore.plan.text_times.sortable_text`."""
+    """Whether an expression is the sort key that :func:`mrcore.plan.text_times.sortable_text` prepends to a string."""
     return isinstance(value, Call) and value.operation == CONCAT and value.arguments[1] == Lit(SORT_KEY_END)
 
 
