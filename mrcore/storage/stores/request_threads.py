@@ -116,7 +116,11 @@ def pause(seconds: float) -> bool:
 
 @contextlib.contextmanager
 def cleaning_up() -> Iterator[None]:
-    """Makes an interrupted caller wait a moment for the body, which undoes its work when it is cancelled."""
+    """Marks a block of a store request that undoes its work when cancelled, such as by aborting an upload.
+
+    If the thread that waits for the request is interrupted during the block, it waits up to ``CLEANUP_S`` more for the
+    request to end.
+    """
     request = _running.get()
     if request is not None:
         request.needs_cleanup = True

@@ -73,7 +73,7 @@ def before_each_retry(observer: Callable[[TransientError, float], None]) -> Iter
 
 
 def announce_retry(failure: TransientError, failing_s: float) -> None:
-    """Calls the observer of :func:`before_each_retry`, if there is one."""
+    """Reports an upcoming retry to the callback that :func:`before_each_retry` installed, if there is one."""
     if (observer := _observer.get()) is not None:
         observer(failure, failing_s)
 

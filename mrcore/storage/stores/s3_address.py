@@ -78,7 +78,10 @@ class Address(NamedTuple):
         return shared._replace(options={**shared.options, RESOLVED: resolved})
 
     def files_for_workers(self) -> dict[str, str]:
-        """Returns the CA bundle's path by its name as a data file. It may be too large for a variable."""
+        """Returns ``{name on the workers: local path}`` for the CA bundle, or an empty dict if there is none.
+
+        The bundle is sent as a file, because it may be too large for an environment variable.
+        """
         return {self._bundle_name(): self.ca_bundle} if os.path.isfile(self.ca_bundle) else {}
 
     def _bundle_name(self) -> str:

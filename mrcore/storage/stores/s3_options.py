@@ -101,9 +101,9 @@ class S3Options:
     def attributes_of(self, key: str) -> dict[str, str]:
         """Returns the headers with the ACL and the storage class of a new object.
 
-        Work objects keep the default class, because colder classes bill at least a month per object. Manifests and
-        markers are never archived, because later jobs read them. A commit's probe object does get the class, to test
-        that the store supports it.
+        Leases and temporary objects keep the default class, because colder classes bill at least a month per object.
+        Manifests and markers are never archived, because later jobs read them. A commit's probe object does get the
+        class, to test that the store supports it.
         """
         is_hidden = re.match(r"_|\.(?!probe\.)", key.rpartition("/")[2])
         if re.search(_WORK_KEY, key) or (is_hidden and self.archives):

@@ -106,7 +106,7 @@ class Bucket:
         body: bytes | None = None,
         timeout_s: float = 0.0,
     ) -> ElementTree.Element:
-        """Sends a request like :meth:`send`, and returns the parsed XML response with namespaces removed.
+        """Sends a signed request to the bucket, and returns the parsed XML response with namespaces removed.
 
         A slow operation responds with 200 at once, and reports a failure in the body. Only the root element is checked
         for that, because the rest contains keys, which may be named like errors.
