@@ -171,7 +171,10 @@ class Attributor:
         self.attribution.trim()
 
     def _offer_example(self, step: int, rule: str, name_json: bytes, reason: bytes, text: str) -> None:
-        """Keeps a masked excerpt of a document as an example of a rule, if its hash is among the smallest."""
+        """Keeps an excerpt of a document as an example of a rule, if its hash is among the smallest.
+
+        The job's masking steps are applied to the excerpt, so the report does not show the addresses that they hide.
+        """
         examples = self.attribution.examples.setdefault(step, {}).setdefault(rule, [])
         key = xxh3_64_intdigest(name_json + text[:EXAMPLE_CHARACTERS].encode())
         if len(examples) == EXAMPLES and key > examples[-1].hash:
@@ -194,8 +197,9 @@ class Attributor:
     def _sources(self) -> list[str]:
         """Returns the source name of each document in the batch.
 
-        In a mix, this is the name of the task's source. Otherwise it is the ``by`` column, unless that is unset or a
-        language or model column, and then the ``source`` column. The default is the file's location.
+        When several sources are mixed, this is the name of the task's source. Otherwise it is the value of the column
+        that the option ``by`` names. If ``by`` is unset, or names a language or a model's output, the ``source`` column
+        is used instead. A document without a value gets its file's location.
         """
         scan = self._scan
         job = self._job

@@ -119,7 +119,7 @@ def block_step(domains: object, urls: object, url_field: object) -> Block:
 
 
 def _digested(entries: EntryList | None, digest: xxh3_128) -> Iterator[tuple[bytes, bytes]]:
-    """Yields the blocks of a list and adds them to ``digest``, followed by a terminator."""
+    """Yields a blocklist as ``(path, block of lines)`` pairs, adding each block and a final NUL to ``digest``."""
     for path, lines in () if entries is None else entries.blocks():
         digest.update(lines)
         yield path, lines

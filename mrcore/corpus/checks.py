@@ -75,7 +75,7 @@ def _check_output(job: CorpusJob, end: steps.Write) -> None:
 
 
 def _check_rewrites(job: CorpusJob) -> None:
-    """Raises UsageError if a step after a text change reads another text field, or the unchanged column.
+    """Raises UsageError if a step changes a text field and a later step needs other text or the original value.
 
     A batch holds one decoded text field at a time, so all later steps must read the changed text.
     """
