@@ -377,7 +377,14 @@ def planned_text(fd: int, file: PlannedInput, encoding: str = "") -> ReadInto:
 def planned_decompressor(
     fd: int, file: PlannedInput, encoding: str, *, may_be_cut: bool, is_start: bool = True
 ) -> tuple[ReadInto, Decompressor | None]:
-    """Returns a reader like :func:`planned_text`, and its decompressor, or None unless that is the only layer."""
+    """Returns a reader of an open input's decoded text, and the decompressor that it uses.
+
+    The decompressor is None if the input is plain, has an ``encoding``, is growing, or is a log that a stream follows.
+
+    Args:
+        may_be_cut: truncated data is not an error.
+        is_start: ``fd`` is at the start of the file.
+    """
     if encoding or file.is_growing or is_followed_log(file) or not memory_of(file.packing):
         return planned_text(fd, file, encoding), None
     read = reader_of(fd, file.state)

@@ -184,7 +184,7 @@ def detect(form: Csv, options: CsvOptions, texts: Sequence[Text], names: Collect
     layout = find_layout(lines, Split.of(form), form.names, finds_header=options.skip_lines is None)
     may_skip_lines = options.comment is None or not layout.header_line  # above rows, only comments are skipped
     if layout.is_row and options.header is None and may_skip_lines and _lack_header(texts, layout, form, names):
-        # Keep the first row in `header`, for streams that began with that row as their header.
+        # Keep the first row in `header`: a running stream may have started with that row as its header.
         first_row = _first_row(lines[layout.header_line :], form, comment="", trailing=layout.trailing)
         form = with_detected(msgspec.structs.replace(form, header=first_row), names=numbered_names(len(first_row)))
         if layout.header_line and len(layout.header) == 1:  # with one column, a comment looks like a complete row
@@ -408,7 +408,11 @@ def _has_multiline_values(rows: bytes, count: int, lines: int) -> bool:
 
 
 def _changed(form: Csv, change: dict[str, Any]) -> Csv:
-    """Applies a detected change to a dialect, and clears the saved header if new edge columns invalidate it."""
+    """Returns the dialect with a detected change applied.
+
+    A change to the number of empty columns at the left or right edge invalidates the saved header names. They are then
+    cleared, unless they are needed to find the header below title lines.
+    """
     form = with_detected(form, **change)
     gains_unnamed_columns = "leading" in change or "trailing" in change
     if form.header and form.names is None and gains_unnamed_columns:
