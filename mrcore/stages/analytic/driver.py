@@ -72,9 +72,10 @@ class AnalyticTasks(StageTasks):
         return PartWrite(columns=self.stage.materialized_columns)
 
     def run_without_shuffle(self) -> list[TaskResult]:
-        """Counts the input rows, runs the phases that they need, and returns the results of the ``attach`` tasks.
+        """Counts the input rows, runs the phases that they need, and returns the task results of the last phase.
 
-        Returns an empty list if that phase is deferred to the next stage.
+        That phase, ``attach``, adds the computed columns to the input rows. Returns an empty list if it is deferred to
+        the next stage.
         """
         self._left = count_rows(self.steps, self.index, 0)
         if not isinstance(self._step, Over):
@@ -154,7 +155,7 @@ class AnalyticTasks(StageTasks):
         self.steps.left.defer(self.index, stored_rows((), self._left.columns))
 
     def _evaluate(self, ranges: Sequence[tuple[Span, ...]], partitions: int) -> tuple[bytes, ...]:
-        """Runs the ``evaluate`` phase, preceded by ``distribute`` if there are several partitions.
+        """Computes the new columns (phase ``evaluate``), after a shuffle by key if there are several partitions.
 
         Returns the names of the run files with the results. Each file has one partition per row range.
         """
