@@ -202,7 +202,11 @@ def header_in(head: bytes, path: bytes, form: Csv, *, is_whole: bool) -> Header 
 
 
 def _own_or_implied(head: bytes, path: bytes, form: Csv, *, is_whole: bool) -> Header | None:
-    """Returns the header of a log file, or ``form.implied_header`` if the writer put one only in an earlier file."""
+    """Returns the header of a log file whose writer may have put the header only in an earlier file.
+
+    That earlier header, ``form.implied_header``, is used if the file's first line has none of its names. Returns None
+    if more bytes are needed.
+    """
     plain = replace(form, implied_header=b"")
     implied = header_in(form.implied_header, path, plain, is_whole=True)
     if form.names is None and implied is not None and implied.names:

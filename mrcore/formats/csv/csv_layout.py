@@ -97,7 +97,8 @@ def find_delimiter(lines: Sequence[str], split: Split, implied: str, *, has_head
             continue
         if delimiter != default and sum(len(record.cells) > 1 for record in table) <= len(table) / 2:
             continue
-        # A padded title would confirm the delimiter.
+        # A title that is padded with delimiters to the table's width would confirm the delimiter; a bare title does
+        # not.
         has_bare_title = bool(titles) and len(titles[0].cells) < len(table[0].cells)
         if delimiter != default and has_bare_title and not names_numbers(table[0], table[1:]):
             # The title could equally be the header of a single-column file.

@@ -81,7 +81,7 @@ class Sample:
     ) -> None:
         """Classifies the values of the columns at the header indices ``places``.
 
-        Padded short rows get a second pass.
+        If the dialect allows short rows, they are padded with empty fields and classified in a second pass.
         """
         columns = Columns(["binary"] * len(places))
         padded_rows = bytearray()
@@ -151,7 +151,11 @@ class Sample:
         return tuple([stated.get(name) or self._guess(name, may_grow=may_grow) for name in self.names])
 
     def _guess(self, name: str, *, may_grow: bool) -> Column:
-        """Infers one column from its examples. Numbers stay text if parsing would be lossy or they include markers."""
+        """Infers the type of one column from its example values.
+
+        A numeric column stays text if parsing would lose information, or if it has missing-value markers such as
+        ``NA``.
+        """
         if not self._examples[name]:
             if self.is_whole:
                 return Column(name, "int", True, is_empty=not may_grow)
@@ -225,7 +229,10 @@ def _loses_cents(text: str) -> bool:
 
 
 def _padded_version(name: str, numbers: Sequence[str]) -> str:
-    """Returns a value such as 1.10 if the column name, or its position after 1.9, shows it is a version, else empty."""
+    """Returns a value such as 1.10 that is probably a version number, or an empty string if there is none.
+
+    The evidence is a column name such as ``version``, or a sequence such as 1.9, 1.10.
+    """
     if any(re.search(r"\.0\d|\.\d{3}|-", text) for text in numbers):
         return ""
     is_named = re.search(r"(?i)(?<!con)(?<!di)(?<!in)version|release(?!d)", name) is not None
