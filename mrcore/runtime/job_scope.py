@@ -84,9 +84,9 @@ class JobScope:
         work: the work directory.
         disk: the disk budget for intermediate files.
         tmp: the directory for files that cannot be placed in the work directory.
-        has_whole_parts: each part file is written by a single task. This is chosen when intermediate files are limited,
-            because pieces of a part count against that limit and whole parts do not. A resumed job keeps the choice of
-            its first run.
+        has_whole_parts: each part file is written by a single task, rather than joined from the outputs of several.
+            This is chosen when the size of intermediate files is limited, because such partial outputs count against
+            that limit and whole parts do not. A resumed job keeps the choice of its first run.
         written_bytes, uploaded_bytes: the bytes that finished tasks have written to disks and to object stores.
     """
 
@@ -356,7 +356,7 @@ class JobScope:
 
         check_not_worker()
         processes = max(1, min(workers, tasks))
-        # Otherwise workers started early would have the wrong environment variables.
+        # Start workers early only without attachments, which change their environment variables.
         if not streams and self._attachments is None:
             with PausedGC():
                 self._start_workers(processes, places, graph, needs_pyarrow)
@@ -466,7 +466,10 @@ class JobScope:
         )
 
     def leave_engine(self) -> None:
-        """Stops the Dask or Ray workers and drops their outputs. Call it once no run needs a task any more."""
+        """Stops the Dask or Ray workers and drops their outputs.
+
+        Call it only when neither this run nor a resuming run can need those outputs.
+        """
         self._engine_stack.close()
 
     def _prepare_job_files(self, workers: int, *, streams: bool) -> JobFiles:

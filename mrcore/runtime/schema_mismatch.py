@@ -77,6 +77,7 @@ def _may_have_called_user(message: str, graph: StageGraph, failed_stage: int) ->
 
 
 def _calls_user(operator: Operator) -> bool:
+    """Whether an operator runs user code. Built-in functions that are planned like user functions do not count."""
     if isinstance(operator, PythonFunction) and type(operator.function.value).__module__ in _BUILTIN_FUNCTION_MODULES:
         return False
     return operator.calls_user
