@@ -129,6 +129,7 @@ class DatasetSink(NonResumableSink):
         self._writer.write(self._sources(), is_trial=True)
 
     def _sources(self) -> list[PartSource]:
+        """Returns a description of each received part for the dataset writer, under its final file name."""
         from mrcore.runtime.sinks.part_names import with_names
 
         return [self._source(name, part) for name, part in with_names(self._parts, self.ending)]

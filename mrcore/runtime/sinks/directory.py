@@ -245,7 +245,7 @@ class DirectorySink:
                 )
 
     def _may_replace(self, name: bytes) -> bool:
-        """Whether the named file belongs to an earlier mrcore output, or does not conflict with the result."""
+        """Whether an existing file does not block the job: mrcore wrote it, or the result does not need its name."""
         is_part = is_part_name(os.fsdecode(name))
         if not is_part and name not in (OUTPUT_MANIFEST, *METADATA_FILE_NAMES):
             return True
@@ -345,6 +345,7 @@ class DirectorySink:
         return lock
 
     def _remove_work(self, lock: int) -> None:
+        """Removes ``_work``, whose lock is held by the descriptor ``lock``; raises if anything remains."""
         work = self._path_in_output(OUTPUT_WORK)
         WorkDir(work, lock, named=True).remove()
         if os.path.lexists(work):
