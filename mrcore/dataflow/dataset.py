@@ -351,7 +351,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def shape(self) -> tuple[int, int]:
         """The tuple ``(height, width)``. It is available only if counting the rows takes a small job.
 
-        The reason is that editors read this attribute of every variable.
+        Editors and debuggers read this attribute of every variable, and must not start a large job.
 
         Example:
             >>> mr.read_csv("sales.csv").shape
@@ -3710,7 +3710,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Runs the job and publishes its result as the new version of a materialized view for :func:`mrcore.serve`.
 
         After :meth:`upto`, the version also includes everything that the stream's :class:`mrcore.View` receives after
-        the cut. Publication is one atomic rename: until then readers see the old version, even if a process is killed.
+        the cut, the source offsets that were passed to ``upto()``. Publication is one atomic rename: until then readers
+        see the old version, even if a process is killed.
 
         A job may use any of the stream's last 15 cuts. If the view has no ``at=``, the cuts expire unless a job starts
         writing within a day of the last cut.
@@ -3870,7 +3871,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return selected
 
     def _deduplicate(self, columns: tuple[str, ...], within: str | Timedelta | None) -> Dataset[T_co]:
-        """Drops duplicate events; see :meth:`distinct`."""
+        """Implements ``distinct(*columns, within=...)``, which drops events whose key was seen within that time.
+
+        The key and the duration are stored in the node of the preceding ``with_time()`` call.
+        """
         from mrcore.dataflow.methods.column_checks import check_column
         from mrcore.windowing.times import parse_duration
 
@@ -3950,7 +3954,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         *,
         run: bool,
     ) -> JobResult | Sink:
-        """Runs an action or a write. If ``run`` is false, returns it as a :class:`Sink` for :func:`mrcore.run`."""
+        """Runs an action or a write. If ``run`` is false, returns it as a :class:`Sink` for :func:`mrcore.run`.
+
+        Args:
+            end: the root node of the plan, such as ``Collect`` or ``Write``.
+            place: creates the writer of the output; returns None if the output goes to the caller.
+        """
         if run:
             _check_bounded(end)
             options = options_of(executor, parse_split(split))
@@ -4166,7 +4175,7 @@ def _map_text_batches(plan: nodes.Node, function: Callable[..., Any]) -> nodes.N
 
 
 def _reads_stream(plan: nodes.Node) -> bool:
-    """Whether a plan reads streaming input: followed files, files up to a cut, or the rows of a ``StreamDriver``."""
+    """Whether a plan reads streaming input: followed files, also after ``upto()``, or a ``StreamDriver``'s rows."""
     return not plan.is_bounded or any(scan.cut or scan.paths[:1] == (nodes.PLAYED,) for scan in _scans(plan))
 
 
@@ -4175,7 +4184,11 @@ def _scans(plan: nodes.Node) -> list[nodes.Table | nodes.Scan]:
 
 
 def _clock_at_cut(clock: Clock, plan: nodes.Node) -> Clock:
-    """Returns the clock with the stream's watermark decisions, if the plan reads up to a cut."""
+    """Returns the event-time settings ``clock``, adapted so that a job after ``upto()`` has the stream's watermarks.
+
+    The cut that was passed to ``upto()`` records the stream's source offsets and watermark decisions. If the plan has
+    no cut, ``clock`` is returned unchanged.
+    """
     encoded_cut = next((scan.cut for scan in _scans(plan) if scan.cut), None)
     if encoded_cut is None:
         return clock
