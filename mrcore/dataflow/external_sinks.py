@@ -71,9 +71,9 @@ def write_to(
 
 
 def staged_write(plan: Node, form: SinkFormat) -> Write:
-    """Returns the plan node that stages output for an external sink.
+    """Returns the plan node that writes the output in the format ``form``, for an external sink to commit later.
 
-    Elements that are not rows are staged as Python objects.
+    In a stream, elements that are not rows are written as Python objects, unless the format is ``jsonl``.
     """
     columns = columns_of(plan) or ()
     if form == "arrow":

@@ -59,7 +59,7 @@ class Call:
         self._arguments, self._keywords = _map_leaves((tuple(arguments), dict(keywords)), self._add_input)
 
     def __reduce__(self) -> tuple[type[None], tuple[()]]:
-        """Pickles as None, because a bundle for the service needs only the plan."""
+        """Pickles as None, because a dataset that is sent to the job service needs only its plan."""
         return type(None), ()
 
     def _add_input(self, value: Any) -> Any:
@@ -81,7 +81,7 @@ class Call:
 
         def rerun() -> Any:
             for call in ancestors:
-                # Otherwise reuse the result that an earlier action widened, whose cache may be filled.
+                # A call that an earlier action has replayed keeps its result, whose cache may be filled already.
                 if call._result is None:
                     call._result = call._repeat()
             return self._repeat() if then is None else then(self._repeat())
@@ -136,7 +136,10 @@ def call_recorded(function: Callable[..., Any], arguments: Sequence[Any], keywor
 
 
 def replayable_call(function: Callable[..., Any], arguments: Sequence[Any], keywords: Mapping[str, Any]) -> Call | None:
-    """Returns a replayable :class:`Call`, or None if no argument has lineage or an argument is single-use."""
+    """Returns a :class:`Call` that can be replayed later with wider column types.
+
+    Returns None if no argument came from a recorded call, or if an argument is single-use, such as a generator.
+    """
     with contextlib.suppress(_OneShotError):
         return Call(function, arguments, keywords) if _has_lineage([*arguments, *keywords.values()]) else None
     return None
@@ -157,7 +160,10 @@ def _suspend_recording(notes: set[str]) -> Iterator[None]:
 
 
 def _has_lineage(arguments: Sequence[Any]) -> bool:
-    """Whether any argument has lineage. Only lists of datasets or sinks are searched, as others may be very long."""
+    """Whether any argument came from a recorded call.
+
+    A list or tuple is searched only if it begins with a dataset or a sink, because other lists may be very long.
+    """
     for argument in arguments:
         is_list = type(argument) in (list, tuple) and len(argument) > 0
         has_datasets = is_list and (hasattr(type(argument[0]), "_lineage") or _is_sink(argument[0]))
