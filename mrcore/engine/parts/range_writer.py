@@ -115,7 +115,7 @@ class RangeWriter:
                 return
             self._unmap()
         is_due = self.size - self._writeback_offset >= WRITEBACK_BYTES or self.size == self._into.size
-        # The driver's fsync then has little to do.
+        # Start writing to disk early, so that the driver's final fsync has little to do.
         if self._into.is_durable and is_due and self.size > self._writeback_offset:
             start_writeback(self._fd, self._into.offset + self._writeback_offset, self.size - self._writeback_offset)
             self._writeback_offset = self.size

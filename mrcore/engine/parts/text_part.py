@@ -75,6 +75,7 @@ class TextPart(Part):
         self.append_file(path, lambda count: None, 0, size)
 
     def _finish(self) -> None:
+        """Flushes the buffered rows and the encoder, and records the file's size."""
         self._flush_rows()
         if self._encoder is not None:
             for data in self._encoder.finish(is_last=self.ends_file):

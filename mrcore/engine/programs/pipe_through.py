@@ -112,6 +112,7 @@ def _encode_line_batches(elements: Iterator[Any]) -> Iterator[bytes]:
 
 
 def _line_of(element: object) -> bytes:
+    """Encodes an element as one line, without a line end. A tuple becomes tab-separated fields."""
     return b"\t".join(map(_field_of, element)) if isinstance(element, tuple) else _field_of(element)
 
 

@@ -187,6 +187,7 @@ class Program:
         self._poll.register(errors_fd, select.POLLIN)
 
     def _pipe(self) -> tuple[int, int]:
+        """Creates a pipe with an enlarged buffer, and returns its read and write descriptors."""
         ends = os.pipe()
         self._fds += ends
         with contextlib.suppress(OSError):  # at the per-user limit on pipe memory, keep the default size

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.kernels.python.chain import Chain
 
 BATCH_RECORDS = 1 << 16
-NO_RECORD = -1  # the value of the progress cell while no record is being processed
+NO_RECORD = -1  # the value in the shared slot for the current record's offset while no record is being processed
 
 
 class BatchFeed:

@@ -71,6 +71,7 @@ class _CodePickler(ValuePickler):
         self.copies: dict[tuple[str, str], Any] = {}
 
     def reducer_override(self, value: Any) -> Any:
+        """Pickles the user's modules, functions and classes by value, and uncopyable globals by name."""
         if isinstance(value, types.ModuleType) and self._is_users(value.__name__):
             return types.ModuleType, (value.__name__,), self._note_globals(value.__name__, vars(value))
         if isinstance(value, typing.TypeVar):  # cloudpickle would bring its whole module along
@@ -120,18 +121,19 @@ class _CodePickler(ValuePickler):
         return True
 
     def _fingerprint(self, value: object) -> str:
+        """Returns a value's fingerprint, or "" in a trial run, which only tests whether pickling succeeds."""
         return fingerprint_of(value, counts_files=False) if self._tried is None else ""
 
 
 def _current(name: tuple[str, str]) -> Any:
-    """Returns the live definition for a ``(module, qualified name)``, from its module or the running code."""
+    """Returns this process's definition of a ``(module, qualified name)``, from its module or the running code."""
     assert RUNNING.code is not None
     in_module = lookup_qualified_name(*name)
     return RUNNING.code.find(*name) if in_module is None else in_module
 
 
 def _define(name: tuple[str, str], fingerprint: str, make: Callable[..., Any] | None, arguments: Any) -> Any:
-    """Unpickles a definition: returns the live one if its fingerprint is unchanged, and otherwise a copy."""
+    """Unpickles a definition: returns this process's own if its fingerprint still matches, and otherwise a copy."""
     if fingerprint_of(current := _current(name), counts_files=False) == fingerprint:
         return current
     if make is None:
@@ -142,7 +144,7 @@ def _define(name: tuple[str, str], fingerprint: str, make: Callable[..., Any] | 
 
 
 def _fill(kind: type, state: tuple[tuple[str, str], Callable[[type, Any], None], Any]) -> None:
-    """Sets the attributes of an unpickled class, unless it resolved to the live class."""
+    """Sets the attributes of an unpickled copy of a class. An existing class that was reused is left unchanged."""
     name, fill, attributes = state
     if kind is not _current(name):
         fill(kind, attributes)
