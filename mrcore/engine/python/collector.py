@@ -201,7 +201,7 @@ class Collector:
         )
         self._floats = None if store.floats is None else FloatAdder(self.writer, store.floats, store.floats_bytes)
         self.sink = self._floats or self.writer  # takes the chain's pairs
-        # The table flushes into the current buffer, and writer.added at the first of them; see _is_folded().
+        # The number of table flushes into the current buffer, and writer.added at the first one; see _is_folded().
         self._passes = 0
         self._added = 0
         self._bypass = BYPASS_PAIRS
@@ -348,6 +348,7 @@ class Collector:
         return self._passes == 1 and self._added == self.writer.added
 
     def _write_segment(self, partition: int, folder: Folder | None) -> None:
+        """Writes one partition of the sort buffer to the run, combining each group with ``folder`` if given."""
         buffer = self.store.buffer
         blocks = buffer.blocks(partition, BLOCK_SIZE)
         self.records = 0

@@ -30,12 +30,13 @@ Types = tuple[str | None, ...]
 
 
 def merged_types(pieces: Sequence[Types]) -> Types:
-    """Returns the column types for the concatenation of the pieces. Mixed numeric types merge to ``number``.
+    """Returns the column types of a file that joins several tasks' output, given the types that each task wrote.
 
-    A partition whose only key is None does not determine the type, because the other keys precede it in the file.
+    Mixed numeric types merge to ``number``. A partition whose only key is None does not determine the type, because the
+    other keys precede it in the file.
 
     Raises:
-        UserCodeError: one piece has raw lines of text, and another piece has a different type.
+        UserCodeError: one task wrote raw lines of text, and another task wrote a different type.
     """
     columns = max(map(len, pieces), default=0)
     merged: list[str | None] = []
@@ -116,4 +117,5 @@ def _load(data: bytes) -> Any:
 
 
 def _literal(value: Any, marked: bool) -> bytes:
+    """Formats a value for text output. A value that is still pickled is written as base64 without being loaded."""
     return PICKLE_MARK + base64.b64encode(value.data) if type(value) is _Pickled else literal(value, marked)

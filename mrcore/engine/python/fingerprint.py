@@ -92,6 +92,7 @@ def _may_return_pair(program: Program) -> bool:
 
 
 def _returns_value(function: object) -> bool:
+    """Whether a callable is not a generator function."""
     code = getattr(function, "__code__", None)
     return code is None or not code.co_flags & inspect.CO_GENERATOR
 
@@ -507,4 +508,5 @@ def _attributes(value: Any) -> dict[str, Any]:
 
 
 def _is_attributes(state: Any) -> bool:
+    """Whether an object's pickle state is None or a dict of attributes by name."""
     return state is None or (type(state) is dict and all(type(name) is str for name in state))

@@ -23,7 +23,11 @@ from mrcore.formats.row_form import FOR_FRAME
 
 
 def pass_arrays(writing: RowWriting, output: PythonOutput, arrays: dict[str, Any]) -> dict[str, Any]:
-    """Gives the writer the eligible nested arrays of the next batch. Returns the row indices that replace them."""
+    """Hands a batch's nested Arrow arrays directly to the writer where possible, so that they need no encoding.
+
+    Returns an array of row indices for each such column. The steps carry these indices instead of the values, and the
+    writer uses them to gather the surviving rows.
+    """
     part = cast(TablePart, output.part)  # or a MemoryPart
     assert part.target.table is not None
     sources = {name: name for name in arrays}  # the input column behind each renamed column; "" if computed

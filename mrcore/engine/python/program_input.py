@@ -40,7 +40,7 @@ class ProgramInput:
 
     def __init__(self, merging: Merging, shuffle: RowShuffle | None, held_max: int, rereads_groups: bool) -> None:
         memory = merging.limits.memory
-        # Merging these needs the whole budget.
+        # Merging large records needs the whole budget.
         has_large_records = any(run.segment.block_max > memory // 16 for run in merging.runs)
         if rereads_groups and not has_large_records:
             merging.limits = merging.limits._replace(memory=memory - memory // GROUP_SHARE)

@@ -56,7 +56,7 @@ class PythonOutput:
 
     @property
     def records(self) -> int:
-        """Number of elements and rows. A part that may drop all but its last rows counts them when it is closed."""
+        """The number of elements and rows written. If only the last rows are kept, it is known only after closing."""
         return self.part.rows if self.part.target.last_rows else self.sink.records + self._rows
 
     def write_rows(self, columns: Columns) -> None:
