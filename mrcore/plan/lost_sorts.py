@@ -99,7 +99,7 @@ def note_lost_sorts(plan: Node) -> None:
 
 
 def ignoring_lost_sorts() -> AbstractContextManager[None]:
-    """Returns a context manager that suppresses these notes, for jobs that need any few rows in any order."""
+    """Returns a context manager that suppresses the notes about discarded sorts, for jobs that ignore row order."""
     return rewritten_notes(lambda text: "" if _DISCARDS in text else text)
 
 
@@ -137,6 +137,7 @@ def _has_window_in_input_order(over: nodes.Over) -> bool:
 
 
 def _order_sensitive_function(groups: nodes.GroupBy) -> str | None:
+    """Returns the first aggregate function whose result depends on row order, such as ``first``, or None."""
     sensitive = [aggregate for aggregate in groups.aggregates if aggregate.definition.is_order_sensitive]
     return sensitive[0].function if sensitive else None
 
@@ -269,8 +270,8 @@ def _renamed_to_left(join: nodes.Join, right: _State) -> _State:
 def _after_groups(groups: nodes.GroupBy, state: _State) -> _State:
     """Returns the sort state after an aggregation.
 
-    A sort that determines aggregate values, as for ``first()``, is assumed not to be meant to order the groups, unless
-    its first key is a grouping key.
+    A sort may serve only to determine aggregate values, as for ``first()``. It is then not reported as discarded,
+    unless its first key is a grouping key.
     """
     begins_with_key = bool(state.by) and state.by[0][0] in groups.by
     is_for_values = state.is_used or _order_sensitive_function(groups) is not None

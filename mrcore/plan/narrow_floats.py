@@ -77,6 +77,7 @@ def _fit_branches(operation: str, arguments: Sequence[Value]) -> Expression | No
 
 
 def _chooses_literals(call: Call, are_literals: list[bool]) -> bool:
+    """Whether a call is a ``when()`` whose branches are all literals. ``are_literals`` has one flag per argument."""
     return call.operation == "choose" and all(are_literals[1:])
 
 
@@ -105,7 +106,10 @@ def with_width_of(lineage: Lineage, column: Column, path: tuple[str | None, ...]
 
 
 def narrow_lineage(operation: str, arguments: Sequence[Value]) -> Lineage | None:
-    """Returns the lineage of a call that outputs only narrow floats (possibly negated) and literals, otherwise None."""
+    """Returns the lineage (source columns) of a call that preserves float32 or float16 precision, otherwise None.
+
+    Such a call only chooses among these floats and literals, or changes their sign.
+    """
     is_negation = operation == "multiply" and arguments[1].expression == Lit(-1)
     if operation in ("choose", SAME_WIDTH):
         arguments = arguments[1:]

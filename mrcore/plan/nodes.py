@@ -861,6 +861,7 @@ def first_source(node: Node) -> Node:
 
 @cached_in_nodes(lambda node: [first for first in node.inputs[:1] if first.inputs])
 def _first_source_below(node: Node) -> Node:
+    """Returns the source reached by following first inputs, for a node that has inputs."""
     return first_source(node.inputs[0])
 
 
