@@ -67,6 +67,7 @@ def _is_pass_through(node: Node) -> bool:
 
 @nodes.cached_in_nodes(lambda node: [source for source in node.inputs if _is_pass_through(source)])
 def _producer_below(node: Node) -> Node:
+    """Returns the nearest upstream node that creates elements, given a pass-through node such as a filter."""
     return producer_of(node.inputs[0])
 
 
@@ -169,7 +170,10 @@ def has_all_columns(node: Node) -> bool:
 
 
 def partitioned_by(node: Node) -> str | None:
-    """Returns ``key`` or ``element`` if the output is hash-partitioned by it and unique in it, otherwise None."""
+    """Returns what a node's output is hash-partitioned by: ``key``, ``element``, or None if that is unknown.
+
+    Unless the result is None, each key or element also occurs only once.
+    """
     while isinstance(node, _PASS_THROUGH):
         if isinstance(node, nodes.Order | nodes.Best | nodes.Limit | nodes.SortBy):
             return None

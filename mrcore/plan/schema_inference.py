@@ -209,7 +209,10 @@ def _selected_fields(input_schema: Schema, projection: Sequence[tuple[str, Expre
 
 
 def _only_retypes(name: str, value: Expression) -> bool:
-    """Whether the expression only converts column ``name`` to cells or objects, which preserves its nested fields."""
+    """Whether the expression only changes the representation of column ``name``, which preserves its nested fields.
+
+    The two representations are native encoded values (cells) and Python objects.
+    """
     is_retyped = isinstance(value, Call) and value.operation in (ON_CELLS, "cells.objects")
     return is_retyped and cast("Call", value).arguments[0] == Col(name)
 

@@ -133,6 +133,7 @@ class Lineage(msgspec.Struct, frozen=True, eq=False):
         return self._mapped(lambda origin: origin._replace(list_depth=origin.list_depth + 1))
 
     def _mapped(self, change: Callable[[Origin], Origin]) -> Lineage:
+        """Returns this lineage with ``change`` applied to each origin."""
         lineages = tuple([Lineage(change(origin)) for origin in self.origins])
         return Lineage(lineages[0].first, lineages, self.is_computed)
 
