@@ -91,8 +91,8 @@ def _inferred_so_far(table: Node) -> dict[str, Column | None]:
 def _infer(table: Table, names: Sequence[str], *, reads_all: bool = False) -> dict[str, Column]:
     """Reads beyond the sample and returns the named columns that contain numbers.
 
-    Reading stops after ``SEARCH_BYTES``, or once every column has had a value. With ``reads_all``, only a non-numeric
-    value settles a column.
+    Reading stops after ``SEARCH_BYTES``, or once every column has had a value. With ``reads_all``, it stops early only
+    once every column has had a non-numeric value.
     """
     if not _can_read_ahead(table):
         return {}
@@ -124,7 +124,10 @@ def _infer(table: Table, names: Sequence[str], *, reads_all: bool = False) -> di
 
 
 def _as_text(column: Column, form: Csv) -> Column:
-    """Returns a numeric column as numeric text, because the scan keeps the text type inferred from the sample."""
+    """Returns a numeric column as a text column that is marked as holding numbers.
+
+    The scan keeps the text type that was inferred from the sample.
+    """
     if column.type not in NUMBERS:
         return column
     (separators,) = form.separators_of([column.name])

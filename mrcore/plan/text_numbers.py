@@ -93,7 +93,10 @@ def _column_of(schema: Schema, name: str) -> Column | None:
 
 
 def output_type_of(schema: Schema, name: str) -> str:
-    """Returns the ``output_type`` of a numeric text column, or "" unless all its sources hold compatible numbers."""
+    """Returns the type that a text column of numbers gets in typed outputs such as Parquet.
+
+    Returns "" unless all of the column's sources hold compatible numbers.
+    """
     if (sparse_column := with_later_numbers(schema, [name]).get(name)) is not None:
         return sparse_column.output_type
     if name not in schema or not schema[name].numbers or schema.field(name).lineage.is_computed:
@@ -147,7 +150,10 @@ def why_text(column: Column) -> str:
 
 
 def why_text_in(rows: Node, name: str) -> str:
-    """Returns the :func:`why_text` explanation for column ``name`` of a plan or for its source columns, or ""."""
+    """Explains which value made the numeric-looking column ``name``, or a source of it, text.
+
+    Returns "" if none did.
+    """
     schema = schema_of(rows) or NO_COLUMNS
     if name not in schema or schema[name].type != "string":
         return ""
@@ -534,7 +540,10 @@ def sort_key_of(rows: Node, name: str) -> Expression:
 
 
 def fit_order(rows: Node, order: Order, create_sort: Callable[[Node, Order], Node]) -> Node:
-    """Returns ``create_sort(rows, order)``, with temporary key columns where :func:`sort_key_of` converts a key."""
+    """Returns ``create_sort(rows, order)``, sorting by temporary columns where a key must be converted first.
+
+    For example, a text column of numbers is sorted by the parsed numbers.
+    """
     schema = schema_of(rows) or NO_COLUMNS
     key_columns: dict[str, Expression] = {}
     new_order = []

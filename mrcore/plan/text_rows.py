@@ -87,7 +87,11 @@ def implied_columns(plan: Node) -> tuple[Column, ...] | None:
 
 
 def known_part_types(plan: Node) -> tuple[str | None, ...] | None:
-    """Returns :func:`mrcore.plan.properties.part_types`, completed with the types of the implied columns."""
+    """Returns the column types of an element's parts: one type for a single value, and two for a pair.
+
+    A type, or the whole result, is None if it is unknown. Unlike :func:`mrcore.plan.properties.part_types`, this also
+    uses the types from :func:`implied_columns`.
+    """
     types = part_types(plan)
     columns = implied_columns(plan)
     if columns is None or columns[1:2] == (FILE,):  # the pairs of an index have lists, unlike its rows
@@ -137,7 +141,7 @@ def _column_of(plan: Node) -> Column | None:
 
 
 def is_written_by_native_stage(node: nodes.Apply) -> bool:
-    """Whether the native stage below a node from :func:`as_rows` can write the node's rows directly."""
+    """Whether a native stage can write its keys or counts as rows itself, skipping ``node``, which converts them."""
     keys = node.input
     if not isinstance(keys, nodes.Group | nodes.Sort | nodes.Distinct) or not is_native(keys):
         return False
