@@ -71,6 +71,6 @@ class ClusterTrial:
         return not self._is_refuted
 
     def note_emptied(self) -> None:
-        """Restarts the current trial. The caller must call this after every flush of the table, whatever its cause."""
+        """Restarts the measurement of new groups per row. The caller must call this after every flush of the table."""
         self._rows = 0
         self._groups_before = 0

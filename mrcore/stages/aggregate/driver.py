@@ -265,6 +265,7 @@ class AggregateTasks(StageTasks):
         reduces = self.reduce_specs(())
 
         def reduces_if_right(maps: Sequence[TaskResult]) -> list[TaskSpec]:
+            """Returns the reduce tasks, as no-ops if a map task failed or guessed the start of its first row wrong."""
             if count_verified(specs, maps) < len(maps) or maps[-1].doubt:
                 # With this target, the tasks do nothing.
                 return [replace(spec, target=NumberOnly()) for spec in reduces]
@@ -272,6 +273,7 @@ class AggregateTasks(StageTasks):
             return reduces
 
         def take_if_right(part: TaskResult) -> None:
+            """Adds a part to the output, unless its task did nothing because the map tasks must be rerun."""
             if not part.doubt:
                 self.joiner.take(part)
 

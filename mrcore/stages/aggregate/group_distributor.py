@@ -190,7 +190,7 @@ class GroupDistributor:
         self._buckets.finish()
 
     def _add_to_groups(self, columns: Columns) -> None:
-        """Adds a batch to the group table and the value logs, flushing them whenever they are full."""
+        """Adds a batch to the group table and to the logs of values for quantiles, flushing each when it is full."""
         table = self._groups
         logs = self._logs
         start = 0
@@ -209,13 +209,20 @@ class GroupDistributor:
             start = stop
 
     def _select_series(self, number: int) -> SeriesTable:
-        """Returns the shared series table, set up to receive the current batch for series ``number``."""
+        """Returns the table that the series share, set up to receive the current batch for series ``number``.
+
+        A series is the individual values of one column in each group, which an aggregate such as a median needs.
+        """
         assert self._series is not None
         self._series.choose(number, self._task, self._rows)
         return self._series
 
     def _add_to_series(self, number: int, trial: SeriesTrial, columns: Columns) -> None:
-        """Adds a batch's values to the table of series ``number``, or directly to the buckets while it is bypassed."""
+        """Adds a batch's values to the table of series ``number``, or directly to the buckets while it is bypassed.
+
+        A series is the individual values of one column in each group, which an aggregate such as a median needs.
+        ``trial`` measures how often the values repeat, and decides when to bypass the table.
+        """
         if trial.bypass > 0:
             trial.bypass -= columns.rows
             self._writer.add_rows(self._select_series(number), columns)
@@ -239,7 +246,7 @@ class GroupDistributor:
             self._flush(table, number)
 
     def _flush_full_groups(self) -> None:
-        """Flushes the full group table, and counts its groups toward the current trial."""
+        """Flushes the full group table, and counts its groups in the current measurement of how well rows combine."""
         self._groups_flushed += self._groups.distinct
         self._flush(self._groups)
 
@@ -276,7 +283,7 @@ class GroupDistributor:
             self._writer.reset_distinct()
 
     def _end_table_trial(self) -> None:
-        """Ends a trial in which rows were combined in the table, and chooses the strategy for the next trial.
+        """Ends a trial (a measured range of rows) that used the group table, and chooses the strategy for the next.
 
         Starts to bypass the table if few rows matched an existing group, and that is unlikely to improve. Otherwise
         flushes the table if the keys are ascending or clustered.
@@ -302,7 +309,7 @@ class GroupDistributor:
         return self._logs is None and self._clusters[self._groups].should_empty(rows, self._groups.distinct)
 
     def _ascends(self) -> bool:
-        """Returns whether the integer keys of the last trial are greater than the earlier keys.
+        """Returns whether the integer keys added since the previous call are greater than the earlier keys.
 
         Once the keys fail this test, it is not repeated for the rest of the task.
         """
@@ -318,7 +325,7 @@ class GroupDistributor:
         return self._may_ascend and previous_key is not None and count > 0
 
     def _end_bypass_trial(self) -> None:
-        """Ends or extends a trial in which rows bypassed the table.
+        """Ends or extends a trial (a measured range of rows) in which the rows bypassed the group table.
 
         If the key sketch shows that the table would have combined enough rows, switches back to the table for a trial
         of the same length.

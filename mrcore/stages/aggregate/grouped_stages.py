@@ -29,7 +29,7 @@ def push_down_aggregations(graph: StageGraph) -> StageGraph:
         grouping = grouping_of(stage)
         if grouping is None or not isinstance(read, MaterializedRows) or stage.sources[0].sides:
             continue
-        # The aggregation's reduce tasks need the Pieces step.
+        # The Pieces step builds partial sessions. It must stay in this stage, whose reduce tasks need its gap.
         if any(isinstance(step, Pieces) for step in stage.sources[0].operators):
             continue
         producer = stages[read.stage]
