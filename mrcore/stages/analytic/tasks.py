@@ -110,7 +110,11 @@ class _Task:
     # ---- the phases
 
     def distribute(self) -> TaskResult:
-        """Shuffles by key hash either the operands and positions of a range of left rows, or a join's right rows."""
+        """Shuffles the task's rows by a hash of their key.
+
+        The right rows of a join are sent whole. Of other rows, only the row number and the columns that the computation
+        needs (the operands) are sent.
+        """
         step = self._step
         if self.work.is_right:
             assert isinstance(step, SingleJoin)
@@ -173,7 +177,10 @@ class _Task:
     # ---- computing
 
     def _results_of(self, ranges: Sequence[Batches], copied: Sequence[str]) -> Iterator[Iterable[Columns]]:
-        """Computes the results, and yields for each range the batches of its ``copied`` columns and result columns."""
+        """Computes the window functions or the join, and yields the output batches of each row range in turn.
+
+        A batch has the input columns named in ``copied``, followed by the computed columns.
+        """
         step = self._step
         columns = ranges[0].columns
         if isinstance(step, SingleJoin):
@@ -241,7 +248,7 @@ class _Task:
     # ---- reading
 
     def _ranges(self) -> list[Batches]:
-        """Returns the input of an ``evaluate`` task: its operands from each row range, either shuffled or scanned."""
+        """Returns the columns that an ``evaluate`` task needs from each range of rows, either shuffled or scanned."""
         work = self.work
         if work.runs:
             columns = (*self._operands(), ROW_NUMBER)

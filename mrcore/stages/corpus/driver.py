@@ -515,7 +515,8 @@ class Passes(StageTasks):
 
     def _check_scanned(self, source: int, results: Results, columns: Sequence[str], *, is_first: bool) -> None:
         """Raises an error if a pass skipped too many rows, found no text, or never saw one of ``columns``."""
-        # check_skipped() takes records_in + skipped as the rows read, to which a repeated pass must add nothing.
+        # check_skipped() computes the rows read as records_in + skipped. For a repeated pass, make that sum 0, so that
+        # no row counts twice.
         self._scanned += [
             result if is_first else msgspec.structs.replace(result, records_in=-result.skipped) for result in results
         ]
@@ -565,7 +566,7 @@ class Passes(StageTasks):
             filter_reads = reads_of(task)
             if number >= self._logged or self.job.repeats(number):
                 reads += filter_reads
-        if reads:  # a verdict identifies its cause by position, which the places file maps to a file and a row
+        if reads:  # a removal identifies its cause by position, which the places file maps to a file and a row
             reads.append(self._places)
         may_have_removed = self._logged or self.job.tokenizer or self.steps.options.retries.skip_bad
         if self._log and may_have_removed:
@@ -656,7 +657,7 @@ class Passes(StageTasks):
 
         A pass shuffles the documents' hashes, or their MinHash bands. For exact duplicates, reduce tasks keep the first
         of each set of equal hashes. For near duplicates, documents that share a band are grouped into connected
-        components, and compared within each component. The verdicts are shuffled back to the tasks that read the
+        components, and compared within each component. The removals are shuffled back to the tasks that read the
         documents.
         """
         reference_runs = self._scan_references(step, self._partitions, [step.within]) if step.against_field else []
@@ -769,13 +770,13 @@ class Passes(StageTasks):
         return [group for group in (pieces, whole_files) if group]
 
     def _write_arguments(self, task: int) -> dict[str, Any]:
-        """Returns the :class:`Arguments` fields for a task that writes documents, or that concatenates their pieces."""
+        """Returns the :class:`Arguments` fields for a task that writes documents, or concatenates partial files."""
         spans = self._outputs_of(task)
         outputs = tuple(map(self._form_of, spans))
         span = spans[0]
         form = self.corpus.form_of(task)
-        # Unchanged lines of a plain local file are copied only once, at concatenation. The pieces hold only their
-        # ranges.
+        # Unchanged lines of a plain local file are copied only once, at concatenation. Until then, the partial files
+        # hold only the ranges to copy.
         is_local = self.steps.options.cluster is None and not (span.copy or span.left or is_remote(span.path))
         is_plain = not (isinstance(form, Columnar) or form.encoding or span.packing or self.job.mark)
         if is_local and is_plain and outputs == (("", True),):
@@ -783,7 +784,7 @@ class Passes(StageTasks):
         return {"outputs": outputs}
 
     def _form_of(self, span: Span) -> tuple[str, bool]:
-        """Returns the compression of a span's output, and whether that output is only a piece of a file."""
+        """Returns the compression of a span's output, and whether it will be concatenated with other tasks' output."""
         is_whole = not span.piece and span.stop - span.start >= span.size
         return self._output.compressions[span.document], self._output.is_single or not is_whole
 
@@ -812,7 +813,7 @@ class Passes(StageTasks):
         return len(files)
 
     def _join_tables(self, tables: dict[int, list[bytes]]) -> Results:
-        """Runs a task for each columnar input file, which concatenates the pieces of its output."""
+        """Runs a task for each columnar input file, which concatenates the partial outputs written for that file."""
         specs: list[TaskSpec] = []
         for number, pieces in tables.items():
             arguments = self.arguments(layout=msgspec.msgpack.encode(self._layout_of(number)))
@@ -914,7 +915,7 @@ class Passes(StageTasks):
             self.scan("write", None, by, reads, take=take, layout=self._common_layout() if output.is_single else b"")
 
     def _join_pieces(self, output: Output) -> None:
-        """Concatenates the output files that were written in pieces, with one task per file."""
+        """Assembles each output file of which several tasks wrote a piece, with one task per file."""
         if not output.pieces:
             return
         from mrcore.runtime.stages.joined_parts import spans_of_pieces
