@@ -219,9 +219,10 @@ def tmp_bytes(job: CorpusJob, splits: Splits, steps: Sequence[Step]) -> int:
 
 
 def _aligned(spans: Sequence[Span], first_document: int) -> Iterator[Span]:
-    """Yields the spans with ``first_document`` added to their file index, and piece bounds rounded up to ``FRAME``.
+    """Yields the spans, renumbered and aligned to multiples of ``FRAME`` bytes.
 
-    Spans that are empty, or that the rounding makes empty, are dropped.
+    Adds ``first_document`` to each span's file index. If a span covers only part of its file's text (``piece``), rounds
+    both bounds up. Drops the spans that are empty, or that the rounding makes empty.
     """
     for span in spans:
         piece = span.piece and tuple([end if end < 0 else end + -end % FRAME for end in span.piece])

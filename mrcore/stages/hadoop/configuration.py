@@ -167,7 +167,10 @@ def _with_input_format(job: StreamingJob, properties: Properties) -> StreamingJo
 
 
 def _with_whole_lines(job: StreamingJob, properties: Properties) -> StreamingJob:
-    """Returns the job with any ``keyonlytext`` applied: the last program's lines are written with no TAB added."""
+    """Returns the job with Hadoop's output format ``keyonlytext`` applied, if a property selects it.
+
+    The last program's lines are then written unchanged, without an added TAB.
+    """
     whole_line = KeySplit(fields=_FIELDS_MAX)
     name = "stream.map.output"
     if properties.text(name).strip().lower() == _KEY_ONLY:

@@ -82,7 +82,10 @@ class StreamingJob(msgspec.Struct, frozen=True):
     offset_separator: bytes = b""
 
     def __repr__(self) -> str:
-        """Omits unset fields that 0.11.0 lacked, because resuming that version's jobs relies on a hash of this text."""
+        """Omits the unset fields that were added after 0.11.0.
+
+        A job is resumed by a hash of this text, so the text must not change for jobs that 0.11.0 started.
+        """
         later_fields = ("archives", "lines_per_map", "offset_separator")
         fields = msgspec.structs.asdict(self)
         texts = [f"{name}={value!r}" for name, value in fields.items() if value or name not in later_fields]
