@@ -60,7 +60,10 @@ def filter_of(scan: Scan, number: int, step: Filter) -> Callable[[], None]:
 
 
 def model_columns_read_by(step: Where, earlier: Sequence[Filter]) -> list[str]:
-    """Returns the columns of a condition that come from earlier models, including nested ones, and not from files."""
+    """Returns the columns that a condition reads from the output of earlier ``classify()`` or ``score()`` steps.
+
+    Nested fields, such as ``score.toxic``, are included.
+    """
     models = [model for model in earlier if isinstance(model, steps.Classify | steps.Score)]
     added_prefixes = tuple([f"{name}." for model in models for name, _ in model.new_columns])
     return [column.name for column in step.reads if f"{column.name}.".startswith(added_prefixes)]

@@ -39,7 +39,10 @@ _REMOVALS_BYTES = 128 << 10  # bytes read at a time; adding the file names makes
 
 
 def join_pieces(task: Task) -> None:
-    """Runs a task that joins pieces into one output file. The task's spans name the pieces."""
+    """Runs a task that builds one output file from pieces, the partial outputs of several tasks.
+
+    The task's spans name the files of the pieces.
+    """
     paths = [task.env.file(span.path) for span in task.spec.spans]
     with task.removals() as write_removals:
         reader = _PieceReader(task, write_removals)
@@ -56,7 +59,10 @@ def _join_lines(task: Task, pieces: Iterable[Iterator[bytes | memoryview]], writ
 
 
 def _join_rows(task: Task, pieces: Iterable[Iterator[bytes | memoryview]], write: Write) -> None:
-    """Writes one table from pieces, each of which yields an encoded layout followed by an Arrow stream."""
+    """Writes one table from the partial outputs of several tasks.
+
+    Each iterator in ``pieces`` yields an encoded ``Layout`` (schema and codec), and then the blocks of an Arrow stream.
+    """
     from mrcore.corpus.tables import Layout, TableWriter
 
     with contextlib.ExitStack() as stack:
@@ -82,7 +88,7 @@ class _PieceReader:
         self.records = 0
 
     def blocks(self, path: bytes) -> Iterator[bytes | memoryview]:
-        """Yields a piece's table layout, if any, and then its record bytes.
+        """Reads a task's partial output, and yields its table layout, if any, and then its record bytes.
 
         Each block is valid until the next is requested. Removals and summaries are written to their own files.
         """

@@ -172,7 +172,7 @@ class LineWriter:
             self._write(data)
 
     def close(self) -> None:
-        """Flushes the compressor and, unless this is a piece, writes the codec's trailer."""
+        """Flushes the compressor, and writes the codec's trailer unless this writer produces only part of a file."""
         self._flush()
         if self._compressor is not None and not self._is_piece:
             self._write(self._compressor.trailer(is_empty=self._is_empty))

@@ -90,9 +90,10 @@ def planned_mix(step: Mix, end: Write | Stats, forms: Sequence[RowForm]) -> Mix:
 
 
 def _hashes(scan: Scan, step: Mix) -> list[int]:
-    """Returns the hash that orders each document of the batch for the partial epoch.
+    """Returns a seeded hash for each document of the batch, by which a mix samples its sources.
 
-    The hashes have 63 bits, so that an exclusive upper bound still fits into 64.
+    When a mix needs only a fraction of a source (a partial epoch), it takes the documents with the smallest hashes. The
+    hashes have 63 bits, so that an exclusive upper bound still fits into 64.
     """
     salt = xxh3_64_intdigest(b"mix %d %d" % (step.seed, scan.span.document))
     return [key >> 1 for key in scan.batch.shuffle_keys(salt)]
@@ -117,9 +118,10 @@ def count_tokens(scan: Scan) -> None:
 
 
 def select_partial_epoch(task: Task) -> None:
-    """Runs the task that selects the documents of one source's partial epoch.
+    """Runs the task that selects documents of one source, in hash order, until they have the tokens still needed.
 
-    The result's ``sizes`` are the exclusive cutoff hash and the numbers of selected documents and tokens.
+    These documents form the partial epoch, which follows the whole repetitions of the source in a mix. The result's
+    ``sizes`` are the exclusive cutoff hash and the numbers of selected documents and tokens.
     """
     tokens_needed = task.arguments.numbers[task.spec.task]
     cutoff_hash = 0
@@ -136,13 +138,13 @@ def select_partial_epoch(task: Task) -> None:
 
 
 def _plan_of_source(scan: Scan) -> tuple[int, int]:
-    """Returns the number of whole epochs of the scan's source, and the cutoff hash of its partial epoch."""
+    """Returns how often a mix repeats the scan's whole source, and the hash below which documents appear once more."""
     arguments = scan.task.arguments
     return arguments.epochs[2 * arguments.source], arguments.epochs[2 * arguments.source + 1]
 
 
 def by_epochs(scan: Scan, step: Mix) -> Callable[[], None]:
-    """Returns the filter that receives the documents' token counts and removes the documents that are in no epoch."""
+    """Returns the filter that receives the documents' token counts and removes those that the mix never uses."""
     receive_counts = by_counts(scan)
     whole_epochs, cutoff_hash = _plan_of_source(scan)
 

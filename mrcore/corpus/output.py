@@ -155,7 +155,10 @@ class Output:
         return file_names
 
     def take(self, result: TaskResult, piece_of: int | None = None) -> None:
-        """Accepts a task's files. If the task wrote only a piece, ``piece_of`` is the number of its output file."""
+        """Counts a task's results and publishes its files, or keeps them to be joined later.
+
+        If the task wrote only part of an output file, ``piece_of`` is the number of that file.
+        """
         self._report.add(summary_of(result))
         if piece_of is not None and not self.is_single:
             self.pieces.setdefault(piece_of, []).append(result)
@@ -185,7 +188,10 @@ class Output:
         return name
 
     def _take_single(self, path: bytes, part: FolderPart) -> None:
-        """Appends a piece to the single output file. The document map of a token file is written as a report."""
+        """Appends a task's output to the job's single output file.
+
+        The exception is the file that maps tokens to their documents, which is written as a report.
+        """
         self._records[""] = self._records.get("", 0) + part.records
         if part.folder.startswith(NAMED) and not part.records:
             if self._has_reports:
