@@ -79,6 +79,7 @@ def write_partitions(task: Task) -> None:
 
 
 def _write_lines(writer: LineWriter, records: Iterable[tuple[bytes, bytes]]) -> int:
+    """Writes shuffled lines, closes the writer and returns their count. A long line may span several records."""
     count = 0
     for _, piece in records:
         writer.write(piece)

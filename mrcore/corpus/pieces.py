@@ -78,7 +78,7 @@ class PieceWriter:
 
 
 def read_frames(path: bytes) -> Iterator[tuple[int, bytes]]:
-    """Yields the kind and the payload of each frame of a piece."""
+    """Yields the kind and the payload of each frame in a piece, the file with a task's partial output."""
     with reading(path), open(path, "rb", opener=own_opener) as file:
         remaining = os.fstat(file.fileno()).st_size
         while len(header := file.read(_HEADER.size)) == _HEADER.size:

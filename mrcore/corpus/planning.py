@@ -135,7 +135,11 @@ class _SubplanBuilder:
         return replace(output, paths=with_options_of(files[0].paths, [path], all_files=True))
 
     def stage(self, end: steps.Write | steps.Stats, chain: Sequence[Link], files: Sequence[Files]) -> Stage:
-        """Returns the stage for a chain. If it may read its input more than once, extraction gets its own stage."""
+        """Returns the stage that runs a chain of corpus steps.
+
+        If the chain extracts documents and may need several passes, the extraction becomes a separate, earlier stage,
+        so that it runs only once.
+        """
         extraction = _extraction_of(chain)
         if extraction is None or (len(chain) == 1 and type(end) is steps.Write and not end.partition_by):
             return _stage(end, chain, files, extraction)
@@ -218,7 +222,10 @@ def _passes_through(node: nodes.Node) -> bool:
 
 
 def _ends_chain(node: nodes.Node) -> bool:
-    """Whether a node is a corpus step, or a sample of one, which must select rows by their position in the input."""
+    """Whether a node can be the last one of a corpus stage: a corpus step, or a ``sample()`` after one.
+
+    Such a sample runs in the corpus stage, because it selects rows by their position in the original input.
+    """
     if isinstance(node, nodes.Sample):
         while isinstance(node, nodes.Sample | nodes.Where):
             node = node.input

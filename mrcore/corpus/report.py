@@ -113,7 +113,10 @@ class Report:
         return json.dumps(report, indent=1).encode() + b"\n"
 
     def warn(self) -> None:
-        """Warns about the largest groups that lose most documents, except to ``where``, ``sample`` or ``mix``."""
+        """Warns about the largest groups that lose over 90% of their documents.
+
+        Removals by ``where``, ``sample`` and ``mix`` are intended, so they do not count.
+        """
         losses = []
         for key, totals in (self._groups or {b"": self._all}).items():
             if key and (b"classifier", False) in totals and (b"", True) not in totals:  # the user excluded this label

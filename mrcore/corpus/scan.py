@@ -226,7 +226,10 @@ class Scan:
         task.result_fields["sizes"] = tuple(counts)
 
     def _filters(self) -> list[tuple[int, Callable[[], None]]]:
-        """Returns the (step number, filter) pairs to apply to each batch. Replaying the removal log has number -1."""
+        """Returns the (step number, filter) pairs to apply to each batch.
+
+        The filter with number -1 reapplies the removals that an earlier pass logged.
+        """
         task = self.task
         filters: list[tuple[int, Callable[[], None]]] = []
         if "log" in task.reads:
@@ -557,7 +560,10 @@ class Scan:
         task.list_summary()
 
     def _write_ranges(self) -> int:
-        """Writes the kept lines as byte ranges if the join task can read the input. Returns their count, or else 0."""
+        """Writes the input byte ranges of the kept lines, so that the task that assembles the output can copy them.
+
+        Returns the number of lines, or 0 if ranges cannot be used and the caller must write the lines.
+        """
         task = self.task
         if task.piece is None or not task.arguments.inputs or self.reader.lacks_newline:
             return 0
