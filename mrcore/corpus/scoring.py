@@ -144,6 +144,7 @@ class _Scorer:
         scan.task.summary.members = sorted(self._types.items())
 
     def _add_batch(self) -> None:
+        """Queues the kept texts of the scan's batch, and calls the model whenever ``batch_size`` texts are queued."""
         scan = self._scan
         unit = "byte" if scan.reader.unit == "line" else "row"
         for position, place, text in zip(scan.batch.positions, scan.batch.places, scan.batch.strings(), strict=True):

@@ -217,7 +217,7 @@ class Classify(Step, frozen=True):
     """Labels documents with a fastText model; see :meth:`mrcore.Dataset.classify`.
 
     Attributes:
-        model: the model's name as the user gave it.
+        model: the model's file name, or its name on the Hugging Face Hub.
         path: the path of the model file on the driver's machine.
         digest: the digest of the model file.
         memory: the minimum bytes that a task needs for the model's tables.
@@ -381,12 +381,13 @@ class Shuffle(Step, frozen=True):
 
 
 class Mix(Shuffle, frozen=True):
-    """Fills a token budget from weighted sources, which come first among the stage's; see :func:`mrcore.mix`.
+    """Fills a token budget from several weighted sources; see :func:`mrcore.mix`.
 
     Attributes:
         sources: the names of the sources, for reports.
         tokens: the token budget.
-        tokenizer, digest, tokenizer_bytes: empty until the planner has taken them from ``write_tokens()``.
+        tokenizer, digest, tokenizer_bytes: the tokenizer's name, digest and memory. If ``mix()`` names no tokenizer,
+            they are empty until the planner takes them from ``write_tokens()``.
     """
 
     sources: tuple[str, ...] = ()

@@ -380,9 +380,10 @@ class _Output:
 
 
 class TableWriter:
-    """Writes a file with a layout, or a piece of one as an Arrow stream; see :class:`mrcore.corpus.lines.LineWriter`.
+    """Writes a Parquet or Arrow file with the schema and codec of ``layout``.
 
-    An output row group never spans two input row groups, so the bytes do not depend on the division into pieces.
+    With ``is_piece``, it writes one task's share of the file as an Arrow stream, for a later :meth:`append`. An output
+    row group never spans two input row groups, so the bytes do not depend on task boundaries.
     """
 
     def __init__(
@@ -465,7 +466,7 @@ class TableWriter:
             ) from error
 
     def append(self, piece: BinaryIO) -> None:
-        """Copies a piece that a task has written."""
+        """Appends the rows that a task has written as an Arrow stream."""
         for rows in arrow.ipc.open_stream(piece):
             self._write(rows)
 
