@@ -132,6 +132,7 @@ class StoreSink:
         }
 
     def _parts_in(self, manifest: StoredObject | None) -> list[Part] | None:
+        """Downloads a manifest and returns the parts that it lists; None if it is absent or not an mrcore manifest."""
         return None if manifest is None else parse_parts(access.read_small(manifest, BYTES_MAX))
 
     # ---- before the job -------------------------------------------------------------------------
@@ -281,7 +282,7 @@ class StoreSink:
         """
         work_id, run, earlier = self._find_work(listing if self.may_resume else {}, work.name)
         local_state = work.name, work.owner, read_own_file(work.file("identity"))
-        # New work never reuses an ID, because a fenced driver may still delete objects under it.
+        # New work never reuses an ID, because a driver that lost its lease may still delete objects under it.
         work.name = work_id or os.urandom(16).hex()
         self.is_restored = run > 0 and local_state != (work_id, earlier.owner, earlier.files.get("identity"))
         if self.is_restored:
@@ -289,7 +290,8 @@ class StoreSink:
             restore_files(earlier, work.path)
         earlier.owner = work.owner
         upload = f"{self._url}{WORK}{work.name}/"
-        # Adding the lease number also puts this run after a stalled driver that has not written its first batch yet.
+        # Only the journal with the highest run number is read. Adding the lease number makes this run's higher even
+        # than that of a stalled driver that has not written its first batch yet.
         prefix = f"{upload}journal-{run + self._lease.number}-"
         self.journal = StoreJournal(prefix, earlier, work.path, self._lease)
         self.resumed = bool(work_id)
@@ -461,6 +463,7 @@ class StoreSink:
         """
 
         def clean_up() -> None:
+            """Deletes the staged objects that no run needs any more, and releases the lease."""
             is_clean = not keeps_work and lease.is_first
             if not keeps_work and (upload or is_committed):
                 listing = self._list(WORK if is_committed else "")
@@ -499,8 +502,8 @@ class StoreSink:
     def _remove_staged(self, listing: Collection[str], *, keeps_coming: bool) -> None:
         """Deletes the staged objects and partial uploads in a listing.
 
-        The work markers are deleted first, so that no run resumes work whose parts are gone. With ``keeps_coming``,
-        pending manifests are kept.
+        The work markers (``job.tmp``) are deleted first, so that no run resumes work whose parts are gone. With
+        ``keeps_coming``, the manifests of unfinished commits are kept, because they prove which objects are mrcore's.
         """
         names = [name for name in _staged_names(listing) if not (keeps_coming and name.endswith(PENDING_MANIFEST))]
         access.delete([self._url + name for name in names if name.endswith(MARKER)])

@@ -154,7 +154,10 @@ class StoreJournal:
         self.earlier.commit = b""
 
     def save_files(self) -> None:
-        """Journals the work directory's changed files, and flushes if task names or definitions depend on them."""
+        """Adds the changed files of the local work directory to the journal.
+
+        Waits for the upload on the first call, and if a changed file determines the names or definitions of tasks.
+        """
         changed: dict[str, bytes | None] = {}
         states = {}
         with reading(self._work):

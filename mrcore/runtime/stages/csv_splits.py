@@ -79,7 +79,13 @@ class SplitAligner:
         certain: bool = False,
         in_driver: bool = False,
     ) -> None:
-        """Runs a task for each sequence of spans, and records the ranges of rows that they find."""
+        """Runs one task per sequence of spans (byte ranges of a CSV file), and records where their rows begin and end.
+
+        Args:
+            guesses: each task guesses the offset of its first row.
+            certain: the first span of each task is known to start at a row boundary.
+            in_driver: run the tasks in this process.
+        """
         if not tasks:
             return
         operators = (FindRows(guesses),)
@@ -137,10 +143,14 @@ class _Boundaries:
         self._likely[stop] = rows.end
 
     def verify(self) -> list[Span]:
-        """Verifies boundaries by chaining the scanned ranges from the start of the file.
+        """Marks as verified the row boundaries that follow from the scans so far.
+
+        Offset 0 is a row boundary. If a span (a byte range of the file) was scanned from a verified boundary, the end
+        of its last row is verified too, and the rows of the next span start there.
 
         Returns:
-            The spans to rescan, because no scan of them has started at their likely first row.
+            The spans that were scanned from a different offset than where the preceding span's rows end. Each is
+            adjusted to start at that end, to be scanned again.
         """
         to_rescan = []
         for span in self.unverified():
@@ -171,7 +181,7 @@ class _Boundaries:
 
 
 def count_verified(specs: Sequence[TaskSpec], results: Sequence[TaskResult]) -> int:
-    """Returns the number of leading tasks that guessed their first rows correctly.
+    """Returns how many tasks, counted from the first, correctly guessed where their first CSV row starts.
 
     The count ends with the first task that reports a ``doubt``: an error that a wrong guess may have caused.
     """
@@ -190,7 +200,10 @@ def count_verified(specs: Sequence[TaskSpec], results: Sequence[TaskResult]) -> 
 
 
 def confirmed(spec: TaskSpec, result: TaskResult) -> TaskSpec:
-    """Returns a spec that reruns a task from its verified first rows, so that it raises the error it suspected."""
+    """Returns a spec that reruns a CSV task from row offsets that are now verified.
+
+    The first run only reported its error, because a wrongly guessed offset could have caused it. The rerun raises it.
+    """
     from mrcore.engine.scan.row_boundaries import is_cut
 
     assert isinstance(spec.source, RowSource)
