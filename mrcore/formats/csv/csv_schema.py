@@ -430,7 +430,11 @@ def _read_all(sample: Sample, source: Input, form: Csv, header: Header) -> bool:
 
 
 def _check_first_lines(text: Text, header: Header, form: Csv) -> None:
-    """Raises ``InputError`` if another file's dialect would turn this file's header into a row, or drop a table."""
+    """Checks that the dialect detected from another file also suits the first lines of this file.
+
+    Raises:
+        InputError: this file's header would be read as a row, or a table above its header would be skipped.
+    """
     if "names" in form.detected and (layout := layout_of(text, form)).names_numbers:
         raise InputError(
             f"one file has a header, unlike the other files: {shown(text.path)}: "

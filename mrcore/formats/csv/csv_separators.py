@@ -129,9 +129,10 @@ def _is_worth_trying(pair: str, cells: Sequence[str], fits: Sequence[_Fit]) -> b
 
 
 def _best_of(fits: Sequence[_Fit]) -> _Fit | None:
-    """Returns the separator fit with the fewest non-numeric values.
+    """Returns the separator pair that leaves the fewest of a column's values non-numeric, with its parse result.
 
-    Returns None if it has too many of them, finds no fraction, or ties with the other decimal separator.
+    Returns None if even that pair leaves too many, finds no fraction, or ties with a pair that has the other decimal
+    separator.
     """
     best = min(fits, key=lambda fit: len(fit.odd_cells), default=None)
     if best is None or not best.has_fraction or len(best.odd_cells) > NON_NUMERIC_VALUES_MAX:

@@ -79,7 +79,9 @@ class Snapshots:
         return iter(self._taken.values())
 
     def pin(self, inputs: Sequence[Input], form: object = None, *, keeps_last: bool = False) -> list[Input]:
-        """Returns line-based inputs limited to their snapshot sizes, taking any snapshots that are missing.
+        """Returns line-based inputs limited to the size that each file had when this job first saw it.
+
+        That size is kept in the file's snapshot, which is taken now if there is none yet.
 
         Args:
             form: the row format of the files, or None for plain text.
@@ -123,7 +125,7 @@ class Snapshots:
         return old
 
     def _pinned(self, source: Input, form: object, *, keeps_last: bool) -> Input:
-        """Returns an input limited to its snapshot size and, if it is growing, to its last complete row."""
+        """Returns an input limited to its size at planning and, if it is growing, to its last complete row."""
         snapshot = None if source.state is None else self._taken.get(source.state[:2])
         if snapshot is None or (snapshot.state == source.state and not snapshot.is_growing):
             return source
