@@ -243,7 +243,10 @@ def _remedy_for_missing(path: bytes) -> str | None:
 
 
 def _find_operands(paths: Operands, *, raw: bool) -> list[Input]:
-    """Returns an input for each operand, as Unix tools treat them. Standard input is read only the first time."""
+    """Returns an input for each file argument, as Unix tools treat them: a file is read as often as it is named.
+
+    Local patterns and directories are not expanded. Standard input is read only the first time.
+    """
     inputs = list[Input]()
     has_read_stdin = False
     encoded_paths = [os.fsencode(path) for path in paths]
@@ -284,7 +287,7 @@ def _listing_of(options: Paths, paths: Sequence[bytes]) -> ObjectListing | None:
 
 
 def _with_compression(source: Input) -> Input:
-    """Returns an operand with its compression detected. For a stream, detection is left to the reader."""
+    """Returns an input with its compression detected. For a pipe, detection is left to the reader."""
     if source.size is None:
         return source._replace(raw=False)
     with open_input(source.path) as fd, reading(source.path):
@@ -420,9 +423,9 @@ class _InputCollector:
             self._named += inputs
 
     def _is_table_file(self, source: Input) -> bool:
-        """Whether an object has a binary table format.
+        """Whether an object has a binary table format, such as Parquet.
 
-        Raw listings, as of partitions, fetch nothing and use the name.
+        In raw mode, which is used to list partitions, no content is fetched, so the name decides.
         """
         return source.path.endswith(b".parquet") if self._raw else source.content in TABLES
 
@@ -619,7 +622,10 @@ def _is_padded(source: Input, head: bytes) -> bool:
 
 
 def without_extras(paths: list[bytes]) -> list[bytes]:
-    """Drops an output's metadata files if its marker is among the paths, as when a shell expands ``out/*``."""
+    """Drops an output's metadata files if its ``_SUCCESS`` or ``_stream`` file is among the paths.
+
+    This happens when a shell expands ``out/*``.
+    """
     if len(paths) < 2 or not (markers := [path for path in paths if path.rpartition(b"/")[2] in OUTPUT_SIGNS]):
         return paths
     extras = {os.path.join(os.path.dirname(marker), name) for marker in markers for name in OUTPUT_EXTRAS}
@@ -697,7 +703,10 @@ def _is_size_wrong(path: bytes, size: int) -> bool:
 
 
 def _without_replaced(list_files: Callable[[], Iterable[bytes]]) -> list[bytes]:
-    """Lists files without superseded stream epochs. The import is lazy, because jobs on named files do not need it."""
+    """Calls ``list_files``, and drops the files of a stream's output that are superseded or not yet committed.
+
+    The import is lazy, because jobs on named files do not need it.
+    """
     from mrcore.formats.discovery.epoch_folders import without_replaced
 
     return without_replaced(list_files)

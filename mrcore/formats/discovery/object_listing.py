@@ -129,7 +129,7 @@ class ObjectListing:
                 raise unfinished_output_error(folder)
 
     def check_named(self, url: str, skipping: Skipping) -> None:
-        """Applies the checks for explicitly named files to an object, using the store's listings.
+        """Queues a note if an explicitly named object is one that Databricks marks as uncommitted or removed.
 
         See :meth:`mrcore.formats.discovery.skipping.Skipping.check_named`.
         """

@@ -110,6 +110,7 @@ class Paths(tuple[str | bytes, ...]):
 
 
 def _accepted(url: str | bytes) -> str:
+    """Validates an input URL, and returns it as a string."""
     from mrcore.storage.stores.settings import accepted_url
 
     return accepted_url(url, "input")
