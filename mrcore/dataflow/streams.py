@@ -144,7 +144,7 @@ def stream_of(
         # Start the workers early: they load their code while this process spends a similar time importing the planner
         # and the runner.
         supply = None
-        # Acquiring the lease in an object store may take arbitrarily long.
+        # Do not start them early for a state in an object store, where acquiring the lease may take arbitrarily long.
         if (options_of(executor).workers or 1) > 1 and not is_url(state):
             supply = cleanup.enter_context(contextlib.closing(start_supply()))
         from mrcore.streaming.runner.handle import StreamHandle
@@ -276,7 +276,10 @@ def _single_worker_reason(code: StreamCode, sinks: Sequence[Sink], workers: int,
 
 
 def _check_sinks(sinks: Sequence[Sink], state: bytes) -> None:
-    """Raises ``UsageError`` if a sink is local, because another machine could not resume writing to it."""
+    """Raises ``UsageError`` if a stream whose state is in an object store has a sink that writes local files.
+
+    Any machine must be able to resume such a stream.
+    """
     for end in [_end_of(sink, 0) for sink in sinks]:
         if end.paths:
             remedy = "write to Kafka, PostgreSQL or another mr.StreamSink, or use a local state"
@@ -287,7 +290,10 @@ def _check_sinks(sinks: Sequence[Sink], state: bytes) -> None:
 
 
 def _check_sources(code: StreamCode, state: bytes) -> None:
-    """Raises ``UsageError`` if a source is local, because another machine could not replay it."""
+    """Raises ``UsageError`` if a stream whose state is in an object store has a local source.
+
+    Any machine must be able to resume such a stream, and to replay its input.
+    """
     for source in code.sources.values():
         if source.is_local:
             source_name = "listen()" if source.listener is not None else shown(source.leaf.paths[0])
@@ -410,7 +416,9 @@ def _describe_text_options(sink: Sink) -> str:
 
 
 def _with_views(code: StreamCode, ends: Sequence[StreamEnd]) -> StreamCode:
-    """Returns the stream's code, changed to send per-epoch deltas to the views that can merge them by key.
+    """Returns the compiled stream, changed to send per-epoch deltas to the views that can merge them by key.
+
+    ``ends`` has the destination of each output of the stream. Only those that are materialized views are affected.
 
     Raises:
         UsageError: two views have the same name.
@@ -444,7 +452,10 @@ def _check_compacted(sinks: Sequence[Sink]) -> None:
 
 
 def _end_of(sink: Sink, compact: int) -> StreamEnd:
-    """Returns the destination of a stream sink's rows: its ``stream_end``, or else its output directory."""
+    """Returns the destination of a stream sink's rows: a view or an external sink, or else its output directory.
+
+    ``compact`` is the size in bytes up to which the directory's old files are merged, or 0 for no merging.
+    """
     from mrcore.streaming.runner.stream_inputs import absolute
     from mrcore.streaming.sinks.output_folder import FolderEnd
 
