@@ -58,7 +58,10 @@ _NO_MATH = "tex2jax_ignore mathjax_ignore"  # Jupyter would typeset text between
 
 
 def show_printed(plan: Node) -> str:
-    """Returns ``str(dataset)``: the text preview, plus advice if the same call on a Spark RDD would give a result."""
+    """Returns ``str(dataset)``: the text preview, with a hint after calls such as ``count()`` and ``top()``.
+
+    On a Spark RDD these calls return a result. Here they return a lazy dataset, so the hint says how to get the result.
+    """
     text = show_text(plan)
     if columns_of(plan):
         return text
@@ -250,7 +253,10 @@ def first_rows(plan: Node, count: int) -> list[Any] | None:
 
 
 def _step_of(node: Node) -> Step | Limit | None:
-    """Returns a node's per-element step, or None if it needs a shuffle, a task context or a user function."""
+    """Returns the step with which a preview applies a plan node: a ``Limit``, or a pair like ``("map", function)``.
+
+    Returns None if the node needs a shuffle, a task context or a user function.
+    """
     if isinstance(node, Limit):
         return node
     operator = Tokenize(node.keys) if isinstance(node, Tokens) and not node.document else operator_of(node)
