@@ -62,7 +62,7 @@ class RecordProgress:
 
     @contextlib.contextmanager
     def reading(self, span: Span, on_read: Callable[[int], None]) -> Iterator[None]:
-        """Tracks one span, and reports it as complete when the ``with`` block ends.
+        """Tracks the progress through one input span, and reports it as complete when the ``with`` block ends.
 
         Meanwhile ``env.progress`` is ``on_read``, which is :meth:`on_read_ahead` or :meth:`on_processed`.
         """

@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from mrcore.kernels.python.chain import Chain
 
 BYTES_MAX = 32 << 20  # buffered rows are passed to the function once they reach this size
-NO_RECORD = -1  # the value of the progress cell while no record is being processed
+NO_RECORD = -1  # the value in the shared slot for the current record's offset while no record is being processed
 
 
 class RowBatches:
@@ -88,7 +88,7 @@ class RowBatches:
         self._pipeline = RowPipeline(source.columns, source.steps) if source and source.steps else None
         self._names = tuple([column.name for column in code.made])
         self._columns = Columns([native_type(column.type) for column in code.made])
-        # Passed as text.
+        # The nested columns that the function receives as JSON text.
         self._nested = [] if code.as_stored else [kept for kept in code.kept if kept.given.type == "json"]
         self._output_columns = tuple(map(logical_column, code.made))
         texts = [index for index, column in enumerate(code.made) if column.type == JSON_TEXT]
@@ -127,7 +127,10 @@ class RowBatches:
                 self._add(built_batch(self._builder, self._schema), reader.begin)
 
     def _end_place_of(self, reader: Reader, columns: Columns) -> int:
-        """Estimates the file position after the rows just read. Exact positions pay off only for several batches."""
+        """Estimates the file position after the rows just read.
+
+        Exact row positions are computed only if the rows fill more than one batch of the user function.
+        """
         if reader.batch is not None:
             return int(reader.begin + reader.batch.num_rows)
         return reader.places()[-1] if columns.rows > self._code.rows else reader.begin + columns.rows
@@ -146,6 +149,7 @@ class RowBatches:
             self._add(batch_of_rows(rows, self._code.given), self.records + self.skipped + self._rows)
 
     def _add(self, batch: Batch, offset: int) -> None:
+        """Buffers a batch that starts at file position ``offset``. Calls the user function if the buffer is full."""
         if not self._waiting:
             self.offset = offset
         self._waiting.append(batch)

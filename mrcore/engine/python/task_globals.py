@@ -60,9 +60,10 @@ class InitialState:
 
 
 def _has_changed_data(name: str, now: list[object], before: list[object]) -> bool:
-    """Whether the accumulated data in a variable, or in a container if ``name`` is empty, has changed.
+    """Whether the data that a job accumulates has changed between two snapshots of one variable or container.
 
-    Only values that support ``+`` or ``|`` count as data, such as numbers, strings, arrays and sets. A newly registered
+    ``name`` is the variable's name, or empty for a container. Only values that support ``+`` or ``|`` count as data,
+    such as numbers, strings, arrays and sets. A newly registered
     function, a loaded model or a closed connection is setup. The contents of user objects are compared separately.
     """
     if name.startswith("__"):  # set by the pickle and warnings modules
@@ -75,6 +76,7 @@ def _has_changed_data(name: str, now: list[object], before: list[object]) -> boo
 
 
 def _can_be_added(kind: type) -> bool:
+    """Whether instances of a type support ``+`` or ``|``."""
     has_operator = any("__add__" in vars(base) or "__or__" in vars(base) for base in kind.__mro__)
     return has_operator and not issubclass(kind, type)  # classes have | for annotations
 

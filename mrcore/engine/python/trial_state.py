@@ -173,6 +173,7 @@ class Snapshot:
             self._follow([function.__code__, function.__defaults__, function.__kwdefaults__, vars(function)])
 
     def _visit_cached(self, wrapper: Any) -> None:
+        """Saves the miss count of a user's ``lru_cache`` wrapper, and queues its function and cached results."""
         if self._is_users(wrapper.__module__):
             self._add_restorer(_restore_cache, wrapper, wrapper.cache_info().misses)
             self._follow([wrapper.__wrapped__])
@@ -214,6 +215,7 @@ class Snapshot:
                 self._follow_members(members)
 
     def _visit_array(self, value: Any) -> None:
+        """Saves a copy of a writable array's bytes, unless it is too large or holds Python objects."""
         if getattr(value, "base", None) is not None:  # a NumPy view of other memory, which may be a mapped file
             self._follow([value.base])
             return
@@ -222,6 +224,7 @@ class Snapshot:
                 self._add_restorer(_restore_array, value, view.tobytes())
 
     def _visit_object(self, value: object) -> None:
+        """Saves an object's slots, and queues its class and attributes."""
         self._follow([type(value)])
         with contextlib.suppress(AttributeError):  # it has only slots
             self._follow([object.__getattribute__(value, "__dict__")])
@@ -266,6 +269,7 @@ def _are_same(now: Iterable[object], before: list[object]) -> bool:
 
 
 def _restore_globals(namespace: dict[str, Any], names: set[str] | None, before: dict[str, Any]) -> None:
+    """Resets a module's globals to ``before``, and deletes new ones: those in ``names``, or all if it is None."""
     for name in [name for name in namespace if name not in before and (names is None or name in names)]:
         # Python sets the attribute for a submodule only when it first imports it, so that must stay.
         if not name.startswith("__") and type(namespace[name]) is not types.ModuleType:
