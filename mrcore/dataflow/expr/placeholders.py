@@ -170,7 +170,10 @@ def misplaced_placeholder_error(placeholder: Placeholder) -> UsageError:
 
 
 def placeholders_in(expression: Any) -> list[Placeholder]:
-    """Returns the outermost placeholders of an expression, from left to right. A UDF has none."""
+    """Returns an expression's outermost placeholders, such as aggregates and column selectors, from left to right.
+
+    For a user function in place of an expression, the list is empty.
+    """
     placeholders = list[Placeholder]()
     stack = [compact(expression)]
     while stack:

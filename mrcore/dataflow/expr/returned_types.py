@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def function_returning(name: str, function: Callable[..., Any]) -> Function:
-    """Returns a user function together with the column type from its return annotation, which may be optional.
+    """Returns a user function together with the column type from its return annotation, such as ``int | None``.
 
     Args:
         name: the name of the column.

@@ -135,7 +135,10 @@ def named_columns(
 
 
 def expressions_of(method: str, rows: Node, arguments: Sequence[Any]) -> list[Expression]:
-    """Converts arguments to expressions as :func:`named_columns` does, but discards the output names."""
+    """Converts column names, expressions and lists of them to a flat list of expression trees.
+
+    A selector such as ``mr.all()`` gives one expression for each column of ``rows`` that it matches.
+    """
     return [
         expression
         for argument in flattened(arguments)

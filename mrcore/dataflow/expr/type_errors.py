@@ -76,7 +76,7 @@ def restate(error: MrcoreError, call: Any, frame: Any, rows: Dataset[Any], keys:
     Args:
         call: the failed call, as its function, arguments and keywords.
         frame: the frame of that call. Nothing changes unless the user's program made the call.
-        rows: the dataset that the call's expressions read. It must have no lineage.
+        rows: the dataset that the call's expressions read. It must have no lineage (recorded calls for a retry).
         keys: the columns by which the rows are grouped, if any.
     """
     if not _is_called_by_user(frame):
@@ -267,7 +267,7 @@ def _code_of(value: Any, depth: int = _DEPTH_MAX) -> str:
     # mr.Int8 is a str too, and cast() accepts "int8" in its place.
     if isinstance(value, str) and not getattr(value, "family", ""):
         return repr(getattr(value, "width", "") or value)
-    # Other objects are left out, because repr() of a dataset runs a job.
+    # Other objects are left out, because repr() of a dataset may read its files.
     is_plain = type(value).__module__ in ("builtins", "datetime", "decimal", "types")
     return repr(value) if is_plain and not repr(value).startswith("<") else _OMITTED
 
