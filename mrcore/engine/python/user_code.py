@@ -92,7 +92,7 @@ class UserErrors:
         match error:
             case Enough() | Interrupted():
                 return
-            # Those two indicate a bug in the user's code.
+            # A TypeError or AttributeError indicates a bug in the user's code, even if mrcore raised it.
             case MrcoreError() if not isinstance(error, TypeError | AttributeError):
                 if type(error).__module__.partition(".")[0] != "mrcore":  # the user derived its class from ours
                     raise _wrapped(error, _describe_exception(error), where, record) from error
@@ -234,7 +234,7 @@ def _first_user_frame(error: BaseException) -> TracebackType | None:
 
 
 def _traceback_of(error: BaseException) -> TracebackType | None:
-    """Returns an exception's traceback, even if its class has an attribute of that name."""
+    """Returns an exception's traceback, even if its class overrides ``__traceback__``."""
     traceback: TracebackType | None = BaseException.__dict__["__traceback__"].__get__(error)
     return traceback
 

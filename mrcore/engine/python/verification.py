@@ -42,7 +42,10 @@ def is_verifiable(shuffle: Shuffle) -> bool:
 def verify_and_fold(
     shuffle: Shuffle, key: Any, values: Iterable[Any], ctx: Context, fold: Callable[[Iterator[Any]], Iterable[Any]]
 ) -> Iterator[Any]:
-    """Verifies the combiner on a group's first values. Yields them as a sample, then ``fold`` of all values.
+    """Verifies the combiner on a group's first values, and then folds the group.
+
+    Yields the tested values as one sample, for the reduce task to test again, and then the results of ``fold`` on all
+    values.
 
     Raises:
         UserCodeError: the test failed; the message has the counterexample.
@@ -78,7 +81,7 @@ def tried_again(shuffle: Shuffle, key: Any, values: Iterable[Any], ctx: Context)
 
 
 def _check(shuffle: Shuffle, key: Any, sample: list[Any], ctx: Context) -> None:
-    """Tests the shuffle's aggregate or combiner on sample values, in a trial context."""
+    """Tests the shuffle's aggregate or combiner on sample values, with a throwaway context."""
     aggregate: object = shuffle.aggregate
     with ctx.on_trial().as_current() as trial_ctx:
         if isinstance(aggregate, Aggregate | Reduce):

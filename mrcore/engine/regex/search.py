@@ -138,7 +138,7 @@ class Search:
     # ---- symbols ------------------------------------------------------------------------------------
 
     def _analyze(self, node: Node) -> _Edges:
-        """Returns the first and last sets of a node, as in the construction of a Glushkov automaton.
+        """Returns the character sets that can begin and end a match of a node, as for a Glushkov automaton.
 
         Also records which sets may follow each other, and counts the alternatives and loops.
         """
@@ -168,7 +168,7 @@ class Search:
         return _Edges(frozenset(first), frozenset(last))
 
     def _analyze_repeat(self, node: Repeat) -> _Edges:
-        """Returns the first and last sets of a repetition, and adds its cost to the bound on backtracking."""
+        """Returns the character sets that can begin and end a repetition, and updates the bound on backtracking."""
         if isinstance(node.body, Leaf) and node.least <= 1 and node.most is None:
             self._loops += 1
             self._lazy |= {node.body.set} if node.is_lazy else set()
@@ -188,7 +188,7 @@ class Search:
     def classify(self, point: int) -> tuple[int, int]:
         """Returns the symbol and flags of a code point (see ``csrc/expr/mr_shapes.h``).
 
-        The first character of each equivalence class allocates a new symbol.
+        Characters that the pattern does not distinguish share one symbol, which is allocated on first use.
         """
         character = chr(point)
         leaves = frozenset([number for number, test in enumerate(self._pattern.sets) if test(character)])
@@ -213,7 +213,7 @@ class Search:
         return program_of(self._pattern, self.groups) or []
 
     def _new_symbol(self, *, is_word: bool) -> int:
-        """Allocates an unused symbol, in ASCII if possible.
+        """Allocates an unused symbol: a code point that stands for characters that the pattern treats alike.
 
         ASCII characters are classified first, so they all get ASCII symbols. If the pattern has word boundaries, the
         symbol is a word character exactly if ``is_word`` is set.
@@ -260,7 +260,7 @@ class Search:
         def write(node: Node) -> str:
             if isinstance(node, Leaf):
                 members = [f"\\x{symbol:02x}" if symbol < 128 else chr(symbol) for symbol in self._members[node.set]]
-                # Never used as a symbol, so it matches nothing.
+                # U+F0000 is never used as a symbol, so it matches nothing.
                 return f"[{''.join(members)}]" if members else "\U000f0000"
             if isinstance(node, Anchor):
                 return _IN_PYTHON.get(node.kind, node.kind) if for_re else node.kind
@@ -279,7 +279,7 @@ class Search:
     # ---- libraries ----------------------------------------------------------------------------------
 
     def wants_re(self, count: int, longest: int, ends_line: bool) -> bool:
-        """Returns whether to match a batch of symbol strings with ``re`` rather than RE2.
+        """Returns whether to match a batch of strings with ``re`` rather than RE2.
 
         ``re`` is used if RE2 is unavailable or cannot match the strings, or if ``re`` is faster and cannot backtrack
         excessively.
