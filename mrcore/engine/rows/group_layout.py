@@ -66,9 +66,9 @@ def is_distributed(grouping: Grouping, overlap: tuple[int, int]) -> bool:
 def overlap_of(steps: tuple[RowStep, ...], grouping: Grouping) -> tuple[int, int]:
     """Returns the size and slide of overlapping windows that can be assigned after grouping, or else (0, 0).
 
-    Grouping the rows first costs only as much as one window per row. It is impossible for a series (the ordered values
-    of a group), whose values are separate records that each need their window. It is also impossible for ``first`` and
-    ``last`` if rows are not numbered, because partial groups are merged in time order.
+    Grouping the rows first is cheaper, because each row is then aggregated once instead of once per window. It is
+    impossible in two cases. Aggregates such as the median keep each value as a separate record, which needs its window.
+    And ``first`` and ``last`` need numbered rows, because partial groups are merged in time order.
     """
     last = steps[-1] if steps else None
     if not isinstance(last, Windows) or last.every == last.size or last.zone or grouping.by[:2] != BOUNDS:
@@ -79,7 +79,10 @@ def overlap_of(steps: tuple[RowStep, ...], grouping: Grouping) -> tuple[int, int
 
 
 def layout_of(grouping: Grouping) -> Layout:
-    """Returns the states and series that a grouping needs. Aggregates of the same column share them."""
+    """Returns the aggregate states and ordered value lists ("series") that each group needs.
+
+    Aggregates of the same column share them.
+    """
     return _Planner(grouping).plan()
 
 
@@ -131,7 +134,7 @@ class _Planner:
         return Result(kind, series, nulls, (), value_type, part, whole)
 
     def _result(self, aggregate: RowAggregate) -> Result:
-        """Adds the states or series that an aggregate needs, and returns how its result is computed from them."""
+        """Adds the states or value lists that an aggregate needs, and returns how to compute its result from them."""
         native = aggregate.definition.native
         argument = aggregate.argument
         if not aggregate.column:

@@ -163,7 +163,10 @@ class Grouper:
         return full
 
     def _add_to_series(self, index: int, trial: SeriesTrial, columns: Columns) -> None:
-        """Adds a batch's values to series ``index``, through the counting table or directly to the sort buffer."""
+        """Adds a batch to series ``index``: the values that are kept per group for an aggregate such as the median.
+
+        The values go through a hash table that counts duplicates, or directly to the sort buffer if most are distinct.
+        """
         table = self._series
         assert table is not None
         table.choose(index, self._task, self._rows)
