@@ -53,7 +53,9 @@ def pieces_of(
     *,
     whole: bool = False,
 ) -> list[Span]:
-    """Returns one span per map task of a compressed file or a pipe, or [] if the input is not split into pieces.
+    """Splits a compressed file or a pipe into ranges of its text, and returns one span per map task.
+
+    Returns [] if the input is not split in this way.
 
     Args:
         document: the index of the input.

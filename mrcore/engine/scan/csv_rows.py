@@ -236,7 +236,7 @@ def _checks_of(column: Column, form: Csv) -> int:
     checks = GUESSED | (GAPS if form.is_tolerant else 0)
     if column.type == "float" and column.is_sampled:
         checks |= EXACT
-        # Otherwise the sample already had trailing zeros, so they are normal for the column.
+        # With markers, the sample already had trailing zeros, so they are normal for the column.
         if form.is_tolerant and not column.markers:
             checks |= SHORTEST
     return checks

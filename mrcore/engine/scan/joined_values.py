@@ -1,4 +1,4 @@
-"""Stores message values as the lines of one buffer, which parsers read directly and takes half a list's memory."""
+"""Stores message values as the lines of one buffer. Parsers read it directly, and it takes half a list's memory."""
 
 from __future__ import annotations
 
