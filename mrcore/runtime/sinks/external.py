@@ -177,7 +177,7 @@ class ExternalSink(NonResumableSink):
         log = RefusalLog(path, self._sink.name, "the result", self.refusals.objection, lambda offset: None)
 
         def attempt() -> None:
-            """Commits the rows that the sink does not have yet, according to its cursor."""
+            """Commits the rows after the sink's cursor, which records how much the sink has already stored."""
             nonlocal is_in_doubt
             cursor = connection.open()
             is_in_doubt = cursor is not None

@@ -12,7 +12,11 @@ if TYPE_CHECKING:
 
 
 def with_names(parts: Iterable[TaskResult], ending: str) -> list[tuple[str, TaskResult]]:
-    """Returns ``(name, part)`` pairs, ordered by directory and task. The parts of a corpus job keep their own names."""
+    """Returns ``(file name, part)`` pairs, ordered by directory and task.
+
+    Names are ``part-00000`` and so on in each directory, followed by the extension ``ending``. The parts of a corpus
+    job keep their own names.
+    """
     sorted_parts = sorted(parts, key=lambda part: (part.folder, part.task))
     named_parts: list[tuple[str, TaskResult]] = []
     for prefix, group in itertools.groupby(sorted_parts, lambda part: part.folder):

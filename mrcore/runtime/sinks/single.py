@@ -330,7 +330,10 @@ class DescriptorSink(NonResumableSink):
         return ()
 
     def abandon(self) -> None:
-        """Truncates the file at the first reserved range, since ranges may have gaps. Other writes are not undone."""
+        """Truncates the file where the byte ranges reserved for tasks begin, since they may be only partly filled.
+
+        Earlier writes are not undone.
+        """
         start = self._reserved_from
         self._reserved_from = None
         if start is not None:
