@@ -56,7 +56,10 @@ def join_parts(
 
 
 def _operator_of(pieces: Sequence[TaskResult]) -> CopyText:
-    """Returns the operator that concatenates a part's pieces. Their types are unified if no text has to change."""
+    """Returns the operator that concatenates several tasks' outputs (``pieces``) into one part file.
+
+    If their column types differ but merging the types changes no text, all pieces get the merged types.
+    """
     types = tuple([piece.types for piece in pieces if piece.types])
     if len(set(types)) > 1:
         from mrcore.engine.python.column_types import differ, merged_types

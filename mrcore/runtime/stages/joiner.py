@@ -233,9 +233,9 @@ class PartJoiner:
         return _describe_driver_part(output)
 
     def _describe_part(self, part: TaskResult) -> MaterializedPart:
-        """Describes a task's output for later stages, with the payload size that sets their partition count.
+        """Describes a task's output file for the later stages that read it.
 
-        That count also determines their part files.
+        Those stages choose their number of partitions, and thus of part files, from the ``payload`` size set here.
         """
         assert isinstance(self._target, PartWrite)
         payload = part.payload

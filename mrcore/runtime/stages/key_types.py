@@ -44,9 +44,9 @@ def key_type_of(runs: Sequence[MaterializedPart], maps: Sequence[TaskResult]) ->
 def guess_key_type(runs: Sequence[MaterializedPart], maps: Sequence[TaskResult]) -> str:
     """Guesses the type of all keys from the map tasks finished so far; empty if they allow no guess.
 
-    A resumed job may get the results in a different order, and must not mistake a wrong guess of its first run for the
-    right one. So a guess is always the type of a single task, without unknown or optional components. Then either every
-    possible guess is right, or none is.
+    A resumed job may get the results in a different order, so its guess must be right exactly if the first run's was.
+    To ensure this, the guess is always the key type of a single task, and never a type with an unknown component
+    (``n``) or an optional one (``|``).
     """
     key_types = [*[run.key_type for run in runs], *[result.key_type for result in maps]]
     return next((key_type for key_type in key_types if key_type and "n" not in key_type and "|" not in key_type), "")

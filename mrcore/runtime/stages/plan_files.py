@@ -117,6 +117,7 @@ class PlanFiles:
         self.item_bytes[index] = self.item_bytes.get(index, 0) + file.size
 
     def _pickler_of(self, read: Objects) -> Callable[[Any], bytes]:
+        """Returns the function that pickles the items of ``read``, noting any ``__main__`` definitions they use."""
         if read.is_plain_row:
             from mrcore.engine.value_pickles import dumps
 
