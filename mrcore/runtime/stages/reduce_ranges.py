@@ -237,7 +237,7 @@ class _RangeReduceStep:
         self._chosen = self._stored() if steps.execution.is_resumed else None
 
     def run(self, step: Step, take: Take | None, *, may_guess: bool) -> Reduced:
-        """Runs the step with one reduce task per key range, then concatenates each partition's pieces if required."""
+        """Runs the step with one reduce task per key range, then joins each partition's task outputs if required."""
         steps = self._steps
         merge = step.merge
         target = self._target
@@ -269,7 +269,7 @@ class _RangeReduceStep:
         return Reduced(maps, pieces, pieces)
 
     def _divided(self, merge: Merge) -> Merge:
-        """Returns a reduce half with one task per key range, padded with idle tasks to the fixed task count."""
+        """Returns the step's reduce phase with one task per key range, padded with idle tasks to the fixed count."""
         whole_partitions = tuple(map(KeyRange, range(self._partitions)))
         idle = (NO_KEYS,) * self._tasks
 
@@ -303,7 +303,7 @@ class _RangeReduceStep:
         return divided
 
     def _writes_pieces(self, ranges: int) -> bool:
-        """Whether tasks write pieces that a later step concatenates.
+        """Whether the reduce tasks write fragments of part files, which a later step concatenates.
 
         On a cluster that step is needed even for undivided partitions, because the outputs stay on the workers.
         """
@@ -335,7 +335,7 @@ class _RangeReduceStep:
         return stored.ranges if stored and (stored.scheme, stored.code) == (self._scheme, self._code) else None
 
     def _by_partition(self, pieces: Sequence[TaskResult]) -> list[list[TaskResult]]:
-        """Returns the pieces of each partition, after checking that they cover every key exactly once."""
+        """Groups the reduce results by partition, after checking that their ranges cover every key exactly once."""
         parts: list[list[TaskResult]] = [[]]
         start = b""
         for piece in pieces:

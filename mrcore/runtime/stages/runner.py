@@ -181,7 +181,7 @@ class StageTasks:
         raise NotImplementedError
 
     def reduce_half(self, specs: list[TaskSpec]) -> Merge:
-        """Returns the half of a step that follows its map tasks, given the specs of :meth:`reduce_specs`."""
+        """Returns the reduce phase that follows a step's map tasks, given the specs of :meth:`reduce_specs`."""
         return Merge("reduce", len(specs), lambda maps: specs, is_known=True)
 
     def key_groups(self) -> KeyGroups | None:

@@ -249,7 +249,7 @@ class _DetachableOutput:
         self.output: SingleFile | None = None
 
     def pass_on(self, data: memoryview) -> None:
-        # Otherwise the job has failed, and pyarrow is closing the file during garbage collection.
+        # The output is None if the job has failed and pyarrow closes the file during garbage collection.
         if self.output is not None:
             self.output.write((bytes(data),))
 

@@ -142,7 +142,7 @@ class StageOutputs:
         self._scratch_paths.setdefault(stage, []).extend(paths)
 
     def sides(self, stage: int, source: int) -> tuple[RowSource, ...]:
-        """Returns the sources of the broadcast join tables that the tasks of one stage source probe."""
+        """Returns the row sources of the broadcast join tables used by input number ``source`` of a stage."""
         return tuple([table.source for table in self.tables.get((stage, source), ())])
 
     def has(self, stage: int) -> bool:
@@ -184,7 +184,8 @@ class StageOutputs:
     def release_finished(self, finished_stage: int) -> None:
         """Marks a stage as finished, and removes its output and its inputs unless an unfinished stage reads them.
 
-        A deferred stage counts as finished only when all of its readers are, which may release its inputs in turn.
+        A deferred stage, whose work runs inside its readers' tasks, counts as finished only when all of its readers
+        are. That may release its inputs in turn.
         """
         finished = [] if finished_stage in self._deferred else [finished_stage]
         for index in finished:  # the list grows during the loop
