@@ -190,7 +190,10 @@ def first_texts_of_files(table: Table, column: Column) -> Iterator[str]:
 def _batches_by_file(
     origins: Sequence[tuple[Table, Column]], sample: ColumnSample
 ) -> Iterator[Iterator[list[list[str]]]]:
-    """Yields an iterator of value batches for the start of each file, then longer ones while ``sample`` needs more."""
+    """Yields one iterator per file over batches of the values at the start of that file.
+
+    While ``sample`` is still inconclusive, the files are then yielded again with a larger read limit.
+    """
     for table, column in origins:
         if column.in_path:
             yield iter([[_folder_texts(table, column.name)]])

@@ -113,8 +113,11 @@ def time_of_text(value: Expression, kind: str, form: str) -> Call:
 def as_time(rows: Node, name: str) -> Call | None:
     """Returns the call that parses a text column of times for sorting, or None if the column is sorted as text.
 
-    Prints a note if the times stay text although text order is wrong for them. That is always so in a stream, which
-    must keep the steps that it started with.
+    Times that would sort wrongly as text are still left unparsed, with a note, in three cases:
+
+    - their day/month order is ambiguous;
+    - they are not in ISO 8601, and the column also has values that are not times;
+    - the input is a stream, which must keep the steps that it started with.
     """
     sample = _sample_of_times(rows, name)
     if sample is None:
@@ -239,7 +242,7 @@ def _parse_column(sample: ColumnSample, name: str) -> Call:
 
 
 def begins_with_time(rows: Node, name: str) -> bool:
-    """Whether the :func:`first_text` of a column is a date or a timestamp."""
+    """Whether one of the first values of a column that was inferred as text is a date or a timestamp."""
     first = first_text(rows, name)
     return bool(first) and is_time(first)
 
@@ -358,7 +361,7 @@ def _coerce_choice_comparison(rows: Node, operation: str, sides: Sequence[Expres
 
 
 def _extreme_of_two(rows: Node, operation: str, left: Expression, right: Expression) -> Call | None:
-    """Returns an expression for the earlier or later of two time strings, or None if the operands are not such."""
+    """Returns an expression for the earlier or later of two time strings, or None if an operand is not a time."""
     # The left operand may be a nested minimum or maximum of many columns, so it is examined last and keeps its sort
     # key.
     right_key = _sortable_value(rows, right, other_operand=left)
@@ -515,9 +518,9 @@ def _is_time_or_null(times: Call) -> Call:
 
 
 def as_compared_before(expression: Expression, steps: str) -> Expression:
-    """Returns the expression with time comparisons reverted to text comparisons where a saved stream has those.
+    """Returns the expression changed to compare times as text wherever the saved plan of a stream does so.
 
-    This lets a stream that an earlier release started resume unchanged.
+    Earlier releases did not parse these times. This lets a stream that such a release started resume unchanged.
 
     Args:
         steps: the text of the stream's saved plan.

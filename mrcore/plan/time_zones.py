@@ -90,7 +90,7 @@ def check_compared_days(rows: Node, operands: Sequence[Value]) -> None:
 
 
 def fit_windows(rows: Node, windows: Tumbling | Sliding | Sessions) -> Tumbling | Sliding | Sessions:
-    """Returns the windows, aligned to the event time's zone if they are calendar days without a zone of their own.
+    """Returns the windows, aligned to the event time's zone if they are whole days and have no zone of their own.
 
     Prints a note if the zone matters but is not applied.
     """

@@ -101,7 +101,10 @@ def _sampled_spellings(table: Node) -> dict[str, dict[str, str]]:
 
 
 def _spellings(texts: Iterable[str]) -> dict[str, str]:
-    """Returns an example of each boolean spelling, keyed by how it spells true; ``{}`` if any text is not a boolean."""
+    """Returns an example of each boolean spelling, or ``{}`` if any text is not a boolean.
+
+    Each key is the word for true in that spelling: ``["False", "f"]`` gives ``{"True": "False", "t": "f"}``.
+    """
     examples: dict[str, str] = {}
     for text in texts:
         true = _TRUE_OF.get(text.lower())

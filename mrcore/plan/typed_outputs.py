@@ -65,7 +65,7 @@ def writing_numbers(end: Write) -> Write:
 
 
 def is_output_step(node: Node) -> bool:
-    """Whether a node is the parsing step that :func:`with_numbers` adds."""
+    """Whether a node is the projection that parses text as numbers for a typed output; see :func:`with_numbers`."""
     return isinstance(node, Select) and any(
         isinstance(value, Call) and value.operation in STRICT_PARSES for _, value in node.columns
     )
