@@ -71,13 +71,17 @@ def _repeated(plan_nodes: Sequence[Node], graph: StageGraph) -> Iterator[str]:
 
 
 def _function_of(operator: Operator) -> UserObject | None:
+    """Returns the user function that an operator calls, or None if it calls none."""
     if isinstance(operator, GroupPairs):
         return operator.reduce
     return getattr(operator, "function", None) if operator.calls_user else None
 
 
 def _sampled(plan_nodes: Sequence[Node]) -> Iterator[str]:
-    """Yields the names of user functions below which a sample is pushed; see :mod:`mrcore.plan.rewrite.samples`."""
+    """Yields the names of user functions that see only sampled elements, because ``sample()`` is moved before them.
+
+    See :mod:`mrcore.plan.rewrite.samples`.
+    """
     for sample in plan_nodes:
         if not isinstance(sample, nodes.Sample):
             continue

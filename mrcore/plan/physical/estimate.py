@@ -116,6 +116,7 @@ def _show_inputs(graph: StageGraph, sizing: Sizing, map_outputs: list[str]) -> l
 
 
 def _show_scan(scan: ParquetScan, files: int) -> str:
+    """Returns the dry-run text that says which reader scans the Parquet files: the native one, or pyarrow and why."""
     if not scan.by_pyarrow:
         return "native Parquet"
     some = f" for {scan.by_pyarrow:,} of {files:,} files, native for the rest" if scan.by_pyarrow < files else ""
@@ -123,6 +124,7 @@ def _show_scan(scan: ParquetScan, files: int) -> str:
 
 
 def _show_files(source: Source) -> str:
+    """Returns the dry-run text for the elements that a source reads, such as ``lines`` or ``rows of id int``."""
     read = source.read
     if isinstance(read, Text):
         return _show_keys(read.keys) + ("" if read.column is None else f" of column {read.column.name}")

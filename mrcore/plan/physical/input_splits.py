@@ -144,7 +144,7 @@ def find_source(
         return splits_of(ranges.inputs_of(messages, files.cut), files, where=())
     if isinstance(files, RawDocuments):
         return splits_of(find_inputs(files.paths, raw=files.raw), files, where=())
-    # Then even small files may be split.
+    # With a small split size, even small files may be split, so their compression must be detected.
     has_small_splits = options.split is not None and options.split < SNIFF_FILE_BYTES_MIN
     logs = _files_of(files.cut) if files.cut else []
     states = {path: state for log in logs for path, state in log.items()}
@@ -223,7 +223,11 @@ def scan_work_bytes(splits: Splits, stage: Stage, source: Source, *, is_collecte
 
 
 def with_scan_memory(splits: Splits, max_bytes: int) -> Splits:
-    """Returns Parquet splits with each span given its balanced split size and the memory that its reader may use."""
+    """Returns the splits with two sizes set in each span (byte range) of Parquet files. Other splits are unchanged.
+
+    ``balanced_bytes`` is the split size if all splits are equal. ``reader_bytes`` is the memory that the native reader
+    may use: up to ``max_bytes``, plus the footer.
+    """
     if splits.scan is None:
         return splits
     reader_bytes = 0 if splits.needs_pyarrow else min(splits.scan.bytes, max_bytes) + splits.scan.footer_bytes
