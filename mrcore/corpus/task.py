@@ -273,7 +273,7 @@ class Task:
 
     @contextlib.contextmanager
     def part(self, kind: str, count: Callable[[], int] = int) -> Iterator[Part]:
-        """Opens one of the files that the output lists.
+        """Opens a new output file, and on exit adds it to the list of files that is this task's output.
 
         Args:
             kind: ``REMOVED``, ``SUMMARY``, the number of the stage's file, or ``NAMED`` and a name.
@@ -287,7 +287,7 @@ class Task:
 
     @contextlib.contextmanager
     def records_file(self, number: int, count: Callable[[], int]) -> Iterator[Callable[[bytes | memoryview], None]]:
-        """Yields the write function for one of the stage's files, or a piece of it.
+        """Yields the function that writes this task's records for the stage's output file ``number``.
 
         ``count`` is called afterwards and returns the number of records written.
         """

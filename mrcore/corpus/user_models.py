@@ -37,7 +37,7 @@ class UserModel:
 
 
 def is_model(value: object) -> bool:
-    """Whether a module-level value can be the module's model.
+    """Whether a module-level value is a candidate when a user's module is searched for its model.
 
     A class qualifies if its instances are callable. A public function qualifies if its module defines no such class.
     """

@@ -73,7 +73,10 @@ def rank_of(raw_json: bytes, is_descending: bool) -> bytes:
 
 
 def utf8_of(value: Any) -> bytes:
-    """Returns :func:`text_of` a value as UTF-8. Lone surrogates become U+FFFD, as in the texts of a corpus."""
+    """Returns the strings and numbers in a value, joined with spaces, as UTF-8.
+
+    Lone surrogates become U+FFFD, as in the texts of a corpus.
+    """
     text = text_of(value)
     try:
         return text.encode()

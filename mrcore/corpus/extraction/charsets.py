@@ -131,6 +131,7 @@ class PageDecoder:
         return codecs.lookup(name).name if name else ""
 
     def _charset_in_page(self, label: str) -> str:
+        """Returns the codec name for a charset label found inside the page, or an empty string if it is unknown."""
         charset = self._charset(label)
         # A label that was readable as ASCII cannot be in UTF-16.
         return "utf-8" if charset.startswith("utf-16") else charset

@@ -66,13 +66,16 @@ class _ExtractingReader:
         self.frame = 0
 
     def _add(self, members: dict[str, str | None], text: bytes | memoryview, tail: bytes = _TEXT_END) -> bool:
-        """Adds a line; returns False if the text is not UTF-8."""
+        """Buffers a JSON line with the fields ``members`` and the text. Returns False if the text is not UTF-8."""
         end = self._batch.append_line(self._used, _encode(members)[:-1] + b',"text":"', text, tail)
         self._used = max(self._used, end)
         return end >= 0
 
     def _flush(self) -> Iterator[None]:
-        """Loads the buffered lines into the batch, at most one frame at a time, and yields after each load."""
+        """Loads the buffered lines into the batch, and yields after each load.
+
+        The lines of one load all start in the same block of ``FRAME`` bytes.
+        """
         start = 0
         while start < self._used:
             self.frame = (self._base + start) // FRAME
@@ -152,6 +155,7 @@ class WarcReader(_ExtractingReader):
             self._add(self._members_of(record), b"", b'","extraction":%b}\n' % _encode(removal.reason))
 
     def _add_text(self, record: Record) -> None:
+        """Adds the JSON line for a record that already holds extracted text, or raises ``RemovedPage``."""
         if self._step.keep_html:
             raise RemovedPage("not_html", "text/plain")
         if record.is_oversized:
@@ -162,6 +166,7 @@ class WarcReader(_ExtractingReader):
             self._add(self._members_of(record), text.encode())
 
     def _add_page(self, record: Record) -> None:
+        """Adds the JSON line with a web page's main text or HTML, or raises ``RemovedPage``."""
         if self._extractor is None:
             self._extractor = HtmlExtractor(self._scan.task.memory // 2 + EXTRACTION_BYTES["warc"])
         text_of = self._extractor.html_of if self._step.keep_html else self._extractor.text_of
