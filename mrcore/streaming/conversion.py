@@ -200,7 +200,9 @@ def _reader_of(old: _Program, source_input: Input, calls: tuple[str, ...]) -> gr
 
 
 def converted_record(record: Record, program: graph.Program, folder: bytes) -> Record:
-    """Returns a journal record whose runs name their operators. A pickle of Python windows gets segment -1.
+    """Converts a legacy checkpoint record, so that each of its state files (runs) names its operator.
+
+    A file that holds pickled Python windows is marked with segment -1. Other records are returned unchanged.
 
     Args:
         folder: the directory of the runs.
@@ -341,7 +343,11 @@ def _fixed(windows: FixedWindows) -> Iterator[OldRow]:
 
 
 def _watermark_of(place: Place, layout: Layout, grace: int) -> int:
-    """Returns the lowest watermark for which :func:`mrcore.windowing.panes.place_of` returns ``place``."""
+    """Returns the lowest watermark at which a row would be as late as those stored under ``place``.
+
+    A place is a pane (a slice of event time) together with the first of its windows that still accept the row, and the
+    first for which it is on time. This inverts :func:`mrcore.windowing.panes.place_of`.
+    """
     end = layout.first_end(place.pane)
     watermark = TIME_MIN
     while end < place.timely:
@@ -365,7 +371,11 @@ def _of_sessions(windows: SessionWindows) -> Iterator[OldRow]:
 
 
 def _times_of(session: Window, emitted: tuple[Window, ...], gap: int) -> collections.deque[tuple[int, int]]:
-    """Returns (phase, time) for the fewest rows that rebuild the ``emitted`` sessions and then ``session``."""
+    """Returns (phase, event time) for the fewest rows that rebuild a session from a legacy checkpoint.
+
+    The rows in phase ``SEEN`` rebuild ``emitted``, the parts that were already emitted early. Those in phase ``UNSEEN``
+    fill the gaps, which merges the parts into ``session``.
+    """
     times = collections.deque[tuple[int, int]]()
     next_time = session.start  # the latest time of the next row that leaves no gap
     for window in emitted:

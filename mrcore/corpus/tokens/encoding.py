@@ -105,7 +105,7 @@ def send_counts(scan: Scan, encoded: Sequence[bytes | None], width: int, *, with
 
 
 def by_counts(scan: Scan) -> Callable[[], None]:
-    """Returns the filter that receives the records of :func:`send_counts` and removes documents without tokens."""
+    """Returns the filter that receives the token counts from an earlier pass and removes documents without tokens."""
     batch = scan.batch
     records = scan.task.records("counts")
 

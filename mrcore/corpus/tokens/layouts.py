@@ -60,6 +60,7 @@ def _int64s(numbers: Iterable[int]) -> Iterator[bytes]:
 
 
 def _megatron_index(step: Tokenize, lengths: memoryview) -> dict[str, Iterable[bytes]]:
+    """Returns Megatron's ``.idx`` file by its suffix, given the token count of each document."""
     count = len(lengths)
     width = DTYPES[step.dtype].width
     header = struct.pack("<9sQBQQ", b"MMIDIDX\0\0", 1, {"uint16": 8, "int32": 4}[step.dtype], count, count + 1)
@@ -69,6 +70,7 @@ def _megatron_index(step: Tokenize, lengths: memoryview) -> dict[str, Iterable[b
 
 
 def _nanotron_index(step: Tokenize, lengths: memoryview) -> dict[str, Iterable[bytes]]:
+    """Returns nanotron's index and metadata files by their suffixes, given the token count of each document."""
     # nanotron passes the name to AutoTokenizer, which accepts a directory or a Hub name, but not a file.
     name = os.path.dirname(step.tokenizer) if os.path.isabs(step.tokenizer) else step.tokenizer
     tokens = sum(lengths)
@@ -92,5 +94,8 @@ LAYOUTS = {
 
 
 def emit_of(step: Tokenize) -> TokenShards:
-    """Returns the output of the stage. A single file may have any name."""
+    """Returns the plan's description of token output: the file suffix and the type of the ids.
+
+    The suffix is empty for a single file, which may have any name.
+    """
     return TokenShards("" if step.single else LAYOUTS[step.to].ending, DTYPES[step.dtype].typecode)
