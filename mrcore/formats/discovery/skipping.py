@@ -1,11 +1,11 @@
 """Decides by name which files in a directory or a glob are not data.
 
-* Every reader skips the metadata files of other programs, and the staging directories with their uncommitted output.
-* Table readers also skip documentation and, as Hadoop and pyarrow do, names that begin with ``.`` or ``_``, except for
-``name=value`` directories.
-* Streams also skip temporary files, which another process may still be writing and will rename later.
-* Files that Databricks marks as uncommitted (:mod:`mrcore.formats.discovery.commit_markers`) are skipped. If they are
-named explicitly or found by a stream, they are read, with a note.
+- Every reader skips the metadata files of other programs, and the staging directories with their uncommitted output.
+- Table readers also skip documentation and, as Hadoop and pyarrow do, names that begin with ``.`` or ``_``, except for
+  ``name=value`` directories.
+- Streams also skip temporary files, which another process may still be writing and will rename later.
+- Files that Databricks marks as uncommitted (:mod:`mrcore.formats.discovery.commit_markers`) are skipped. If they are
+  named explicitly or found by a stream, they are read, with a note.
 
 A file that the user names is never skipped. No option includes the metadata of mrcore's own outputs
 (:mod:`mrcore.formats.discovery.inputs`), or deleted files that are still open

@@ -264,7 +264,10 @@ class _Sample:
             self.faulty = f"{place} {number}: {reason}"
 
     def _find_texts(self, lines: bytes) -> None:
-        """Finds an example string for each key that also has numbers. Line shapes do not retain such strings."""
+        """Finds an example string, for use in a note, for each key that has both strings and numbers.
+
+        It searches the raw lines, because the sample is otherwise reduced to keys and types.
+        """
         mixed = [path[0] for path, kinds in self.kinds.items() if len(path) == 1 and kinds & _TEXT and kinds & _NUMBERS]
         for key in [key for key in mixed[:_EXAMPLES_MAX] if key not in self._texts]:
             member = re.escape(json.dumps(key, ensure_ascii=False).encode(errors="replace")) + rb'\s*:\s*"([^"\n]*)"'

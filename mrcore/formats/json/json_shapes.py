@@ -52,7 +52,7 @@ class _NoShapeError(Exception):
 
 @functools.lru_cache(8)  # a job may be planned several times
 def find_shapes(inputs: tuple[Input, ...], keys: tuple[str, ...], encoding: str) -> dict[str, Any]:
-    """Returns the pyarrow type of each of the keys whose values have the same shape in all rows of the files.
+    """Returns the pyarrow type of each of the keys whose values have the same nested type in all rows of the files.
 
     A pipe can be read only once, so the result is empty unless the whole pipe fits in the sample.
     """
@@ -100,7 +100,10 @@ def _fits(decoder: msgspec.json.Decoder[Any], piece: bytes) -> bool:
 
 
 def _widen(shapes: dict[str, Shape], piece: bytes) -> None:
-    """Widens the shapes in place to fit some JSON lines, and removes the keys whose values conflict."""
+    """Widens the shape (nested type) of each key, in place, to fit some JSON lines.
+
+    Removes the keys whose values have conflicting types.
+    """
     for line in piece.removeprefix(BOM).split(b"\n"):
         try:
             row = json.loads(line.decode(errors="replace"), strict=False)
@@ -116,7 +119,7 @@ def _widen(shapes: dict[str, Shape], piece: bytes) -> None:
 
 
 def _widened(shape: Shape, value: Any, depth: int) -> Shape:
-    """Returns a shape that covers both ``shape`` and ``value``, or raises ``_NoShapeError`` if there is none."""
+    """Returns a shape (nested type) that covers both ``shape`` and ``value``, or raises ``_NoShapeError``."""
     if value is None:
         return shape
     if isinstance(value, dict | list):
@@ -151,7 +154,10 @@ def _decoder_of(shapes: dict[str, Shape]) -> msgspec.json.Decoder[Any] | None:
 
 
 def _struct_of(shapes: dict[str, Shape], *, is_row: bool = False) -> Any:
-    """Builds a msgspec Struct for an object shape. With ``is_row``, keys may be missing or unknown."""
+    """Builds a msgspec Struct that validates a JSON object, given the shape (nested type) of each key.
+
+    With ``is_row``, keys may be missing or unknown.
+    """
     names = {f"f{number}": key for number, key in enumerate(shapes)}
     fields: list[Any] = [(name, _checked_type(shapes[key]), *([None] if is_row else [])) for name, key in names.items()]
     return msgspec.defstruct("Shape", fields, rename=names, forbid_unknown_fields=not is_row)

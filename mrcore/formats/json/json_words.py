@@ -78,6 +78,7 @@ def _name_of(path: bytes) -> str:
 
 
 def _note(path: bytes) -> None:
+    """Prints the note that a file of JSON lines is being tokenized as plain text."""
     note(
         f"{_name_of(path)} has JSON lines, whose keys and punctuation count as text: name the column that holds the "
         "text with --field, in Python mr.read_jsonl(...).field(...)"
