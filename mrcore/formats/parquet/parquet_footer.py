@@ -191,7 +191,7 @@ class Footer:
         return self.schema.leaves if self.index_leaf is None else (*self.schema.leaves, self.index_leaf)
 
     def calendar_of(self, leaf: Leaf) -> Calendar:
-        """Returns the calendar from which the values of a leaf are rebased."""
+        """Returns the calendar in which a column's dates or timestamps are stored: Gregorian, or Spark's legacy one."""
         return Calendar.GREGORIAN if self.marks is None else self.marks.calendar_of(leaf)
 
     def _read_from(self, source: ByteRanges) -> bytes:
@@ -345,7 +345,10 @@ class Footer:
         return name not in ("string", "binary", "large_string", "large_binary")
 
     def _unchanged_times(self, leaf: Leaf) -> range | None:
-        """Returns the range of stored times that rebasing and clipping leave alone, or None if neither applies."""
+        """Returns the range of stored dates or timestamps that are read unchanged, or None if all of them are.
+
+        Values outside it may be converted from Spark's legacy calendar, or clipped to the years 1 to 9999.
+        """
         calendar = self.calendar_of(leaf)
         is_corrected = calendar is not Calendar.GREGORIAN or self.form.clip_dates
         if not is_corrected or leaf.annotation[0] not in ("date", "timestamp"):
@@ -416,9 +419,10 @@ class Footer:
             yield magnitude
 
     def _untrusted_magnitude(self, group: RowGroup, path: tuple[str, ...]) -> tuple[int, int] | None:
-        """Returns :meth:`magnitude` from untrusted statistics, but only if pyarrow is not there to read the values.
+        """Returns a chunk's largest absolute value and its row count, from statistics that may be wrong.
 
-        This is safe because the result only selects a type, and a value that does not fit that type is an error.
+        Returns None if they are missing, or if pyarrow is installed and can read the values instead. Using them is safe
+        because the result only selects a type, and a value that does not fit that type is an error.
         """
         import importlib.util
 
