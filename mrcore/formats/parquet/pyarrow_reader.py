@@ -100,7 +100,11 @@ class TableFile:
         return self.schema.metadata or {}
 
     def _correct_times(self, leaf: Path, calendar: Calendar, *, is_clipped: bool) -> None:
-        """Registers a conversion that rebases or clips the dates or timestamps of a leaf, if either is needed."""
+        """Registers the correction to apply to a column's dates or timestamps after reading, if it needs one.
+
+        The values are converted from ``calendar`` to the Gregorian calendar and, with ``is_clipped``, clipped to the
+        years 1 to 9999.
+        """
         if is_clipped or calendar is not Calendar.GREGORIAN:
             place = f"{shown(self._path)}, column {leaf[0]}"
             self._changes[leaf] = functools.partial(
@@ -108,7 +112,7 @@ class TableFile:
             )
 
     def _schema_as_read(self, stored: Any) -> Any:
-        """Returns the stored schema with the leaf conversions applied and the pandas index column added."""
+        """Returns the schema after the read-time conversions of intervals and times, with any pandas index column."""
         schema = transform_schema_leaves(stored, self._changes) if self._changes else stored
         if self._index is None:
             return schema
@@ -118,13 +122,16 @@ class TableFile:
         return schema.append(self._arrow.field(self._index.name, self._arrow.int64())).with_metadata(metadata)
 
     def _stored_paths(self, paths: Sequence[Path]) -> Sequence[Path]:
-        """Returns the column paths to read, without the virtual index. Keeps at least one column, to count rows."""
+        """Returns the column paths to read, without the pandas range index, which is stored only as metadata.
+
+        Keeps at least one column, to count rows.
+        """
         if self._index is None:
             return paths
         return [path for path in paths if path != (self._index.name,)] or [(self.schema.names[0],)]
 
     def _as_read(self, batches: Iterable[Batch], first_row: int, paths: Sequence[Path]) -> Iterator[Batch]:
-        """Applies the leaf conversions to stored batches, and adds the pandas index if ``paths`` includes it."""
+        """Yields the batches with intervals and times converted, and with the pandas index if ``paths`` includes it."""
         index = self._index if self._index is not None and (self._index.name,) in paths else None
         for batch in batches:
             if self._changes:

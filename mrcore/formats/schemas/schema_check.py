@@ -29,7 +29,7 @@ def parquet_names(footer: Footer) -> list[str]:
 
 
 def arrow_names(file: TableFile) -> list[str]:
-    """Returns the column names of a file opened by pyarrow, with the type appended for nested and narrow floats.
+    """Returns a pyarrow file's column names, with the type appended for nested, float32 and float16 columns.
 
     This is the counterpart of :func:`parquet_names`.
     """

@@ -177,6 +177,7 @@ class _ColumnResolver:
             return self._read_fields(fd, source.path)
 
     def _read_fields(self, fd: int, path: bytes) -> dict[Path, FieldType]:
+        """Returns an open file's column types, and records its metadata on text columns that hold numbers."""
         file = self._open_file(fd, path)
         self.text_numbers[file.metadata.get(text_numbers_metadata.KEY, b"")] = None
         return file.fields
@@ -247,7 +248,10 @@ class _ColumnResolver:
         return Column(name, kind, path=path if is_inner else (), arrow=arrow, optional=optional, is_unified=is_unified)
 
     def with_stored_types(self, column: Column, groups: list[_Files]) -> Column:
-        """Returns the column annotated with the paths of its ordered categories and nested values over 64 bits."""
+        """Returns the column with ``stored_types`` set, for values that its type does not fully describe.
+
+        These are ordered categories, and nested numbers that do not fit in int64.
+        """
         path = column.path or (column.name,)
         stored: list[StoredType] = []
         for files in groups:
