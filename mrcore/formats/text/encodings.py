@@ -59,14 +59,13 @@ def codec_name(name: object) -> str:
 
 
 def is_read_by_lines(decoding: str) -> bool:
-    """Whether each line can be decoded by itself with ``ENCODING:ERROR_HANDLER_SEPARATOR``."""
+    """Whether each line can be decoded by itself. ``decoding`` is a string such as ``utf-8:replace``."""
     encoding = decoding.partition(ERROR_HANDLER_SEPARATOR)[0]
     return encoding in _PLAIN or _ends_lines_in_0a(encoding)
 
 
 def decoding_of(encoding: str, errors: object) -> str:
-    """Returns ``ENCODING:ERROR_HANDLER_SEPARATOR``, which specifies how to handle undecodable bytes, or empty for
-    ``strict``.
+    """Joins an encoding and an error handler, as in ``utf-8:replace``. Returns an empty string for ``strict``.
 
     Raises:
         UsageError: ``errors`` is invalid.
@@ -81,7 +80,7 @@ def decoding_of(encoding: str, errors: object) -> str:
 
 
 def decoded_lines(data: bytes, decoding: str) -> bytes:
-    """Transcodes to UTF-8 with ``ENCODING:ERROR_HANDLER_SEPARATOR``.
+    """Transcodes to UTF-8 with the encoding and error handler in ``decoding``, such as ``cp1252:replace``.
 
     ``data`` must end at a line boundary or before whitespace.
     """
