@@ -142,7 +142,10 @@ class MessageReader:
         report_tombstones(self._url, messages.values[next_index:], messages.offsets[next_index:])
 
     def _parse_with_retry(self, values: Sequence[bytes | None], metadata: Any) -> Iterator[Batch | Fault]:
-        """Yields the parsed batches and faults. Retries for ``patience_s`` seconds if the schema registry is down."""
+        """Yields the parsed batches, and a ``Fault`` for each malformed message.
+
+        Retries for ``patience_s`` seconds if the schema registry is down.
+        """
         deadline_s = time.monotonic() + self._reader.patience_s
         while True:
             try:

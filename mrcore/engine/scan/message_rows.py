@@ -94,7 +94,7 @@ def error_of(letter: SkippedRow) -> BadRecordError:
 
 
 def report_tombstones(partition: str, values: Sequence[bytes | None], offsets: Sequence[int]) -> None:
-    """Reports the tombstones among messages that produced neither a row nor a fault."""
+    """Reports the tombstones (messages without a value) among messages that produced neither a row nor an error."""
     if not isinstance(values, JoinedValues) and (count := values.count(None)):
         report(TOMBSTONES, count, f"offset {offsets[values.index(None)]} of {partition}")
 
@@ -138,9 +138,9 @@ class MessageRows:
     def read(
         self, partition: str, values: Sequence[bytes | None], metadata: Mapping[str, Sequence[Any]] | None
     ) -> Iterator[Batch | Fault]:
-        """Yields batches of rows and faults in message order. A skipped tombstone yields nothing.
+        """Yields batches of rows, and a ``Fault`` for each malformed message, in message order.
 
-        If ``metadata`` is None, the key and metadata columns are null.
+        A skipped tombstone yields nothing. If ``metadata`` is None, the key and metadata columns are null.
 
         Raises:
             Unavailable: ``decode`` cannot reach its schema registry. Nothing was yielded.
@@ -186,7 +186,7 @@ class MessageRows:
     def _parse(
         self, partition: str, text: bytes, lines: Sequence[bytes], index: int, stop: int
     ) -> Iterator[Batch | Fault]:
-        """Yields the batches and faults of ``text``, which is ``lines[index:stop]`` joined with LF."""
+        """Parses ``lines[index:stop]``, joined with LF as ``text``. Yields batches, and a ``Fault`` per bad line."""
         reader = self._reader
         self.size += len(text)
         line_starts: list[int] = []

@@ -266,7 +266,7 @@ class ParquetReader:
         return self._native_segment(source, footer, group, chunks)
 
     def _native_segment(self, source: ByteRanges, footer: Footer, group: RowGroup, chunks: Chunks) -> Segment:
-        """Returns a segment that reads any row range of a row group with the native scan."""
+        """Returns a row group as a ``Segment``, which reads any range of its rows with the native scan."""
         first_row = group.first_row
 
         def read(start: int, stop: int) -> Iterator[Columns]:
@@ -306,7 +306,7 @@ class ParquetReader:
     def _prefetch_chunks(
         self, fd: int, footer: Footer, pieces: Sequence[Piece]
     ) -> contextlib.AbstractContextManager[None]:
-        """Returns a context that prefetches the pieces' column chunks, if the file is in an object store."""
+        """Returns a context that prefetches the column chunks of the row ranges, for a file in an object store."""
         if (remote_object := object_of(fd)) is None:
             return contextlib.nullcontext()
         from mrcore.engine.store_tasks import expect_chunks
@@ -349,7 +349,7 @@ class ParquetReader:
                 yield from self._read_with_pyarrow(self._open_with_pyarrow(fd, footer.path), rest, footer.path)
 
     def _read_piece(self, source: ByteRanges, footer: Footer, piece: Piece, chunks: Chunks) -> Iterator[Columns]:
-        """Opens the cursors on a row group's column chunks, and returns the native scan's batches for the piece."""
+        """Opens the cursors on a row group's column chunks, and returns the batches of the row range ``piece``."""
         # The extra chunks at the end belong to nested columns.
         for cursor, leaf, chunk in zip(self._cursors, self._leaves, chunks, strict=False):
             if cursor is not None and chunk is not None and (codec := codec_of(chunk.codec)) is not None:
@@ -377,7 +377,7 @@ class ParquetReader:
         report_omissions(footer.pandas_metadata, footer.path)
 
     def _read_native(self, source: ByteRanges, piece: Piece, footer: Footer, batch_rows: int) -> Iterator[Columns]:
-        """Yields the batches of a piece with the native scan, applying pushed-down filters and sampling.
+        """Yields the batches of a row range with the native scan, applying pushed-down filters and sampling.
 
         The cursors of the flat columns must already be open on the piece's row group.
         """
@@ -472,7 +472,7 @@ class ParquetReader:
         return file
 
     def _read_with_pyarrow(self, file: TableFile, piece: Piece, path: bytes) -> Iterator[Columns]:
-        """Yields the batches of a piece, read with pyarrow. A ``piece.stop`` of -1 means the end of the row group."""
+        """Yields the batches of a row range, read with pyarrow. A ``piece.stop`` of -1 means the row group's end."""
         self._is_native = False
         table = self._table
         for columns in table.read(file, piece.group, path, piece.start, piece.stop):
