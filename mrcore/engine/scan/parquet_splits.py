@@ -99,7 +99,7 @@ def owned_groups(groups: Sequence[RowGroup], span: Span) -> list[RowGroup]:
 
 
 def pieces_in(groups: Sequence[RowGroup], first: int, stop: int) -> list[Piece]:
-    """Returns the pieces with the rows ``[first, stop)`` of a file."""
+    """Returns the part of each row group that lies within the rows ``[first, stop)`` of a file."""
     pieces = [
         Piece(group, max(0, first - group.first_row), min(group.rows, stop - group.first_row)) for group in groups
     ]
@@ -162,7 +162,7 @@ class _WorkDistribution:
         ]
 
     def pieces(self, span: Span, *, may_divide: bool) -> Iterator[Piece]:
-        """Yields the row ranges that make up a balanced span's fraction of the work."""
+        """Yields the row ranges of a span whose offsets denote a fraction of the file's work, not of its bytes."""
         total = self._starts[-1]
         snap = total * span.balanced_bytes // span.size // SNAP if may_divide else total
         first, start = self._row_at(total * span.start // span.size, snap)

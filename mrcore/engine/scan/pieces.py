@@ -186,7 +186,7 @@ class PieceCutter:
         return self._is_at_end and not self._read_ahead
 
     def write(self, fd: int, until: int) -> Piece:
-        """Writes the next piece into the empty file ``fd``, and returns its location.
+        """Copies the next range of the text (a piece) into the empty file ``fd``, and returns its location.
 
         The piece ends at the first record boundary at or after ``until``, or at the end of the text if that is -1.
 

@@ -272,10 +272,11 @@ class Pushdown:
             yield Where(conjunction(residual_terms))
 
     def _add_sort_key(self, definitions: Mapping[str, Expression]) -> None:
-        """Pushes down a top-k condition on the first sort key column, and on following ones with no further inputs.
+        """Pushes down a condition that compares the leading sort key columns with the current top-k threshold.
 
-        More than one column is needed because a sort that places nulls first or last has a null flag as its first key
-        column, and the value as its second.
+        It covers the first key column, and the following ones as long as they read no other input column. More than one
+        is needed because a sort that places nulls first or last has a null flag as its first key column, and the value
+        as its second.
         """
         types = {name: column.type for name, column in self._columns.items()}
         leading: list[tuple[str, Expression]] = []

@@ -31,7 +31,7 @@ class RowTooLong(Exception):
 def is_cut(span: Span) -> bool:
     """Returns whether a span covers only part of its file, and so may begin or end inside a row.
 
-    This is never so for compressed input, whose pieces hold whole rows.
+    Always False for compressed input, which is split only at row boundaries.
     """
     return not span.packing and (span.start > 0 or span.stop < span.size)
 
