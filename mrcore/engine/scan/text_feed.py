@@ -78,8 +78,8 @@ def feed_bytes(feed: KeyFeed, path: bytes, text: bytes, progress: Callable[[int]
 def feed_forward(feed: KeyFeed, span: Span, progress: Callable[[int], None], *, copied: bool) -> int:
     """Feeds a text of unknown size sequentially, and returns the offset at which it stopped.
 
-    If :func:`feed_span` would map the file, this function stops before a token that exceeds its buffer. The caller then
-    continues with :func:`feed_rest`.
+    If the text could be memory-mapped instead, the buffer does not grow, and feeding stops before a token that exceeds
+    it. The caller then continues in a mapped file with :func:`feed_rest`.
     """
     if not span.size:
         return 0

@@ -152,7 +152,7 @@ class RowReader:
 
         Raises:
             BadRecordError: a row is malformed.
-            Doubt: a row appears malformed, but the span's first row was only guessed.
+            UnverifiedRowError: a row appears malformed, but the span's first row was only guessed.
             InputError: the file cannot be read, has changed, or lacks a column.
             BudgetError: a row is too long.
         """
@@ -252,7 +252,9 @@ class RowReader:
     def _read_buffer(
         self, fd: int, span: Span, reader: TextReader, buffered_bytes: int, *, final: bool, may_mend: bool = True
     ) -> Iterator[Columns]:
-        """Yields the batches of the complete rows in the buffer. Malformed rows are repaired, skipped or raised.
+        """Yields the batches of the complete rows in the buffer.
+
+        A malformed row is repaired or skipped if the options allow it, and otherwise raises an error.
 
         Args:
             final: whether no more text follows the buffered bytes.

@@ -58,8 +58,9 @@ def sequential(
 ) -> contextlib.AbstractContextManager[Span]:
     """Returns a context that yields a span of uncompressed text, for a single reader that only reads forward.
 
-    Unlike :func:`plain`, it decompresses a whole file on the fly, without disk space. The span then has a huge ``stop``
-    and ``size``, and no ``cut``, until a read reaches the end of the text or the ``with`` block ends. Read these fields
+    Unlike :func:`plain`, it decompresses a whole file on the fly, without disk space. The size of the text is then
+    unknown at first: the span's ``stop`` and ``size`` are huge placeholders, and ``cut`` (the truncation error) is
+    unset. They are updated in place when a read reaches the end of the text or the ``with`` block ends. Read them
     afterwards, and not from a copy of the span.
 
     Args:
@@ -180,7 +181,7 @@ def _small_text(span: Span) -> bytes | None:
 
 
 def _unpack(stack: contextlib.ExitStack, span: Span, source: TextSource | RowSource, env: TaskEnv) -> tuple[int, Piece]:
-    """Decompresses a span into a temporary file that ``stack`` owns. Returns its descriptor and the piece.
+    """Decompresses a span into a temporary file that ``stack`` owns. Returns its descriptor and the text's range.
 
     A truncated file of rows is not an error yet. The row reader reports it on reaching the end, because a job may need
     only the first rows.
@@ -318,7 +319,10 @@ def name_of(span: Span, source: TextSource | RowSource) -> bytes:
 
 
 def _wait_for_piece(env: TaskEnv, path: bytes, source: bytes) -> tuple[int, Piece] | None:
-    """Polls until the driver has written a piece. Returns its descriptor and location, or None if it never will."""
+    """Polls until the driver has decompressed this task's range of the input (its piece) into a file.
+
+    Returns the file's descriptor and the piece's location, or None if the driver will never write it.
+    """
     from mrcore.engine.scan.pieces import Piece
 
     pause = _PAUSES_S[0]
