@@ -49,7 +49,7 @@ class MapperInput:
 
     @property
     def sink(self) -> MapperInput:
-        """This object, because it has the ``memory`` and ``key_share`` limits that callers read from a feed's sink."""
+        """This object itself. Callers read ``memory`` and ``key_share`` from ``sink``, and this class has both."""
         return self
 
     def locate(self, base: int) -> None:

@@ -72,7 +72,7 @@ class StreamingStage(StageKind, frozen=True):
     def split_input(
         self, graph: StageGraph, index: int, source: Source, inputs: Splits, split_bytes: int | None, slots: int | None
     ) -> Splits:
-        """Splits the input as Hadoop does, for any number of workers, because a mapper's output can depend on it."""
+        """Splits the input as Hadoop does, ignoring ``slots``, because a mapper's output can depend on its split."""
         assert isinstance(source.read, Files)
         files = _with_duplicate_inputs(inputs.inputs, source.read)
         if self.job.lines_per_map:

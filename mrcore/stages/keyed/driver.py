@@ -63,7 +63,7 @@ class KeyedTasks(StageTasks):
         return parts
 
     def _run_keyed(self, reducer: KeyedByTime) -> list[TaskResult]:
-        """Runs the ``distribute`` and ``evaluate`` phases, and returns the results of the ``evaluate`` tasks."""
+        """Shuffles the events by key, runs the keyed step on each partition, and returns these tasks' results."""
         steps = self.steps
         steps.has_keyed_operators = True
         grant = steps.grant
