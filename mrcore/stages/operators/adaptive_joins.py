@@ -170,7 +170,11 @@ def _steps_after(graph: StageGraph, index: int) -> tuple[RowStep, ...] | None:
 
 
 def may_defer(graph: StageGraph, index: int) -> bool:
-    """Returns whether a broadcast join, or a shuffle that joins share, can be deferred to its consumers' tasks."""
+    """Returns whether a stage's work can be postponed until the stages that read its output run.
+
+    The stage is a broadcast join, which its consumer then runs in its own map tasks, or a shuffle that several joins
+    share, which is unnecessary if all of them become broadcast joins.
+    """
     stage = graph.stages[index]
     readers = graph.readers[index]
     if isinstance(stage.emit, Runs):

@@ -94,7 +94,10 @@ class OperatorTasks(StageTasks):
         self._rewritten.add(number)
 
     def run_shared_shuffle(self, index: int, rows: Pipeline) -> None:
-        """Runs the shuffle of stage ``index``, which was deferred in case all joins that read it were broadcast."""
+        """Runs the shuffle of stage ``index``, which several joins share.
+
+        It was postponed until now, because it is unnecessary if all these joins become broadcast joins.
+        """
         shared = self.runner.tasks(index)
         assert isinstance(shared, OperatorTasks)
         shared.read_written(0, rows)
@@ -234,7 +237,10 @@ class OperatorTasks(StageTasks):
         return parts
 
     def _run_divided(self, groups: Sequence[Sequence[TaskSpec]]) -> list[TaskResult]:
-        """Runs several map tasks for each part; returns the parts, or the pieces of an ordered result."""
+        """Runs map tasks that each write a piece of a part file. ``groups`` lists the tasks of each part file.
+
+        Returns the concatenated part files. For an ordered result, returns the pieces without concatenating them.
+        """
         steps = self.steps
         is_joined = not self.stage.ordered
         specs = [spec for group in groups for spec in group]

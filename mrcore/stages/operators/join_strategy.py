@@ -120,7 +120,11 @@ class JoinStrategy:
         return table_limit(self._steps)
 
     def _ends_chain(self, joined: Pipeline) -> bool:
-        """Returns whether to materialize the joined rows, so that earlier deferred stages' files can be deleted."""
+        """Returns whether to write the joined rows to files now, instead of deferring the join to the next stage.
+
+        Each deferred stage keeps its input files. Once there are too many such stages, writing the rows allows these
+        files to be deleted.
+        """
         intermediates = self._steps.left
         lines = self._tasks.stage.lines
         deferred_stages = sum(
@@ -201,7 +205,7 @@ class JoinStrategy:
         """Builds a runtime filter from the keys of an input; returns the step that applies it, and its table."""
         lookup = join.runtime_filter(number)
         table = build_table(self._steps, self._index, rows, lookup, self._table_limit // FILTER_SHARE)
-        assert table is not None  # a filter shrinks to any limit
+        assert table is not None  # a filter is shrunk to fit any memory limit
         return lookup, table
 
     def _build_filter_from_keys(self, join: AdaptiveJoin, number: int, rows: Pipeline) -> tuple[Lookup, Table] | None:
