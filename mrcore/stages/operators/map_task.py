@@ -123,9 +123,9 @@ class MapTask:
         self.ctx.open(path, offset, continues=span.continues, is_left=is_intermediate or bool(span.left))
 
     def native_rows(self) -> RowSource | None:
-        """Returns the row source for native steps: files, or a batch function's output.
+        """Returns a description of the rows on which native steps can run, or None if the input is not rows.
 
-        Returns None for other input.
+        The rows come from the task's batch function if it has one, and otherwise from its input files.
         """
         if self.plan.row_batches is not None:
             return RowSource((), Csv(), self.plan.row_batches.columns)
@@ -484,7 +484,7 @@ def _run_partition(task: MapTask, teardown_index: int, sink: Sink) -> tuple[int,
 
 
 def _native_feed(task: MapTask, source: RowSource, sink: Sink) -> ElementFeed | RowFeed | None:
-    """Returns the feed for a task whose operators are all native; None if it needs their Python functions."""
+    """Returns the consumer of the task's input rows (its feed) if all operators can run natively, or else None."""
     plan = task.plan
     if task.rows is not None and plan.row_batches is None:
         return SteppedElementFeed(_fallback(task, sink), task.progress, cell=task.page.cell)
@@ -623,7 +623,10 @@ def _run_text(task: MapTask, program: Program, source: TextSource, output: Sink)
 
 
 def _mapper_feed(task: MapTask, source: TextSource, chain: Chain) -> MapperFeed | None:
-    """Returns a feed that runs the user's functions as native code, or None if this process cannot translate them."""
+    """Returns a consumer of text that runs the user's functions translated to native code.
+
+    Returns None if this process cannot translate them.
+    """
     from mrcore.engine.text.keys import table_keys
     from mrcore.engine.tracers import is_traced
     from mrcore.engine.translation.assembler import Untranslatable

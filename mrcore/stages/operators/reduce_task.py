@@ -146,7 +146,7 @@ def _reduce(
     chain = Chain(() if is_pulled else program.after, output.sink, ctx, calls)
     page = env.page or RecordPage.private()
     reducer = _reducer(spec, program, grouping, ctx, env, records, chain, output, page, calls)
-    # These functions may ask the context for their input, unaware that a shuffle precedes them.
+    # A user function after the shuffle may still read ``ctx.input``, so mark the input as intermediate data.
     if any(operator.calls_user for operator in plan.after):
         ctx.open(None, lambda: 0, is_left=True)
     with UserCode(lambda: f"reduce task {spec.task}"):
@@ -188,8 +188,8 @@ def _passes_groups(plan: TaskPlan) -> bool:
 def _rereads_groups(plan: TaskPlan) -> bool:
     """Returns whether a group's values may be read more than once.
 
-    That can happen if several user functions receive the group, or if ``filter`` or ``key_by`` reads it and passes it
-    on.
+    That can happen if several user functions receive the group. It can also happen with ``filter`` or ``key_by``, which
+    read the group and then pass it on.
     """
     if plan.reducer is None or not _passes_groups(plan):
         return False
