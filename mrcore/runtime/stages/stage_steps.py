@@ -147,8 +147,8 @@ class StageSteps:
     ) -> tuple[list[TaskResult], list[TaskResult]]:
         """Runs a step, and returns the results of its two halves (map and reduce), each in task order.
 
-        A stage may have any number of steps, but they must be the same in every run. The output of an interim step is
-        removed after the next step.
+        A stage may have any number of steps, but they must be the same in every run. An interim step writes output that
+        only the next step reads, and that is removed afterwards.
 
         Args:
             take: called with each result of the last half, in task order and as early as possible.
@@ -158,7 +158,8 @@ class StageSteps:
             checks_skipped: whether to enforce the limit on skipped rows. Pass false if the step has only some of the
                 tasks of a pass, and check in the caller.
             phase: the name under which the time of the first half is reported.
-            pieces_of: for an interim step, the target of the parts that :meth:`join` will build from its pieces.
+            pieces_of: for an interim step, the target of the part files that :meth:`join` will concatenate from its
+                outputs.
         """
         if not may_guess and any(spec.unaligned_rows is not None for spec in step.tasks):
             step = step._replace(tasks=self._aligner(stage).aligned(step.tasks))
@@ -230,7 +231,11 @@ class StageSteps:
         return step._replace(memory_parts=getattr(sink, "memory_parts", None))
 
     def _execute(self, step: Step, upload: str) -> Iterator[tuple[int, TaskResult]]:
-        """Runs a step on the executor, through the store journal if there is one; yields ``(half, result)`` pairs."""
+        """Runs a step on the executor, and records its uploads if the job has a journal in an object store.
+
+        Yields ``(half, result)`` for each task. ``half`` is 0 for the step's first tasks, and 1 for the reduce tasks
+        that follow them.
+        """
         if (journal := self.execution.journal) is None:
             return self.executor.run(step, self.execution.control)
         from mrcore.runtime.stages.uploaded_tasks import JournaledStep
@@ -238,9 +243,10 @@ class StageSteps:
         return JournaledStep(self, step, upload, journal).run()
 
     def _can_join_here(self, stage: int, target: Target | None) -> bool:
-        """Whether a cluster job's driver concatenates the pieces itself, since it would fetch the parts anyway.
+        """Whether the driver of a cluster job concatenates task outputs into part files itself.
 
-        The text then crosses the network once, instead of first going to a worker for concatenation.
+        It does so only if it would download the parts anyway. The text then crosses the network once, instead of first
+        going to a worker for concatenation.
         """
         delivery = self.deliveries.get(stage)
         if not isinstance(target, PartWrite) or not getattr(self.executor, "allows_driver_tasks", False):
@@ -257,7 +263,10 @@ class StageSteps:
         return not is_compressed and input_bytes <= JOINED_HERE_BYTES_MAX and not self.numbers.is_next_done(stage)
 
     def run_here(self, stage: int, step: Step, take: Callable[[TaskResult], None] | None) -> list[TaskResult]:
-        """Runs a step in the driver on the previous step's pieces, which are kept because a resumed run repeats it."""
+        """Runs a step's tasks in the driver's process, and returns their results.
+
+        The tasks read the previous step's output. That output is kept, because a resumed run repeats this step.
+        """
         from mrcore.executors.inline import Inline
 
         self.keep_interim()
@@ -286,15 +295,18 @@ class StageSteps:
         return self._aligners[stage]
 
     def keep_interim(self) -> None:
-        """Keeps the output of the last interim step, which has turned out to be final."""
+        """Cancels the removal of the last step's temporary output, which has turned out to be final."""
         self._interim = []
 
     def _is_consumed(self, stage: int) -> bool:
-        """Whether an earlier run consumed the stage's interim output, by completing the next step or the stage."""
+        """Whether the stage's temporary output is no longer needed: an earlier run finished the step that reads it."""
         return stage not in self.read or self.numbers.is_next_done(stage)
 
     def can_copy_into(self, sink: FileSink | DescriptorSink) -> bool:
-        """Whether several tasks can copy pieces into a single output, and all pieces may be kept until then."""
+        """Whether tasks can copy their outputs into the sink's file in parallel.
+
+        That requires a local job with several slots, and no disk limit, because all outputs are kept until the copy.
+        """
         if self.options.cluster is not None or self.sizing.slots < 2 or self.execution.disk.limit is not None:
             return False
         return sink.is_at_end_of_file()

@@ -88,7 +88,7 @@ class Unpacker:
                 raise self._error
 
     def release(self, task: int) -> None:
-        """Removes the piece of a task that is done."""
+        """Marks a task as done, and deletes the decompressed piece of input that was written for it."""
         with self._changed:
             self._done.add(task)
             size = self._piece_sizes.pop(task, None)
@@ -98,7 +98,7 @@ class Unpacker:
             self._changed.notify_all()
 
     def _empty(self, spec: TaskSpec) -> None:
-        """Replaces a piece with an empty marker file, which signals that it will not be written again."""
+        """Deletes a task's decompressed input, leaving an empty marker to show that it will not be written again."""
         path = self._path(spec)
         write_atomically(path, b"", sync=False)
         os.unlink(path + TEXT)
@@ -131,7 +131,7 @@ class Unpacker:
             os.close(self._lock)  # releasing the lock signals to waiting tasks that no more pieces will come
 
     def _unpack(self, specs: Sequence[TaskSpec]) -> None:
-        """Writes the pieces of one file."""
+        """Decompresses one input into a file (a piece) for each of the given tasks, in order."""
         source = specs[0].source
         span = specs[0].spans[0]
         assert isinstance(source, TextSource | RowSource)
@@ -174,7 +174,7 @@ class Unpacker:
             raise _StoppedError
 
     def _publish(self, spec: TaskSpec, path: bytes, piece: Piece) -> None:
-        """Makes a written piece visible to its task, or discards it if the task is already done."""
+        """Makes a decompressed piece of input visible to its task, or discards it if the task is already done."""
         with self._changed:
             if spec.task in self._done:  # an earlier run of the job completed the task
                 os.unlink(path + TEXT)
@@ -184,14 +184,18 @@ class Unpacker:
                 write_atomically(path, piece.encode(), sync=False)
 
     def _wait(self) -> None:
-        """Blocks while the maximum number of pieces exists, unless the step stalls on a task that needs another."""
+        """Blocks while the maximum number of decompressed pieces is on disk.
+
+        Returns early if no task finishes for ``STALL_TIMEOUT_S`` while a task waits for a piece that is not written
+        yet.
+        """
         with self._changed:
             while len(self._piece_sizes) >= self._ahead and not self._is_over:
                 if not self._changed.wait(STALL_TIMEOUT_S) and self._has_waiting_task():
                     break
 
     def _has_waiting_task(self) -> bool:
-        """Whether a task waits for a piece that is not written yet."""
+        """Whether a task waits for a piece of decompressed input that is not written yet."""
         requests = [name for name in os.listdir(self._folder) if name.startswith(PREFIX) and name.endswith(ASKED)]
         return not all(os.path.lexists(os.path.join(self._folder, name.removesuffix(ASKED))) for name in requests)
 
@@ -216,5 +220,6 @@ class Unpacker:
 
 
 def _is_piece(spec: TaskSpec) -> bool:
+    """Whether a task reads a piece of input that the driver has to decompress for it."""
     source = spec.source
     return isinstance(source, TextSource | RowSource) and bool(source.spans) and source.spans[0].needs_unpacker

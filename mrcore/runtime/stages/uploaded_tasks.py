@@ -64,7 +64,11 @@ class JournaledStep:
         return xxh3_128_hexdigest(msgspec.msgpack.encode((self._upload, shape, splits)))
 
     def run(self) -> Iterator[tuple[int, TaskResult]]:
-        """Yields ``(half, result)`` for each task, reusing journaled results and journaling new uploads."""
+        """Runs the step, reusing the task results in the journal and recording new uploads there.
+
+        Yields ``(half, result)`` for each task. ``half`` is 0 for the step's first tasks, and 1 for the reduce tasks
+        that follow them.
+        """
         step = self._step
         steps = self._steps
         steps.execution.save_to_stores()

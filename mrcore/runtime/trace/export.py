@@ -128,6 +128,7 @@ class TraceExport(threading.Thread):
             atexit.unregister(self.wait)
 
     def _send_all(self, requests: Requests) -> None:
+        """Sends batches of spans periodically while the job runs, and the remaining spans after it ends."""
         while not self._is_over.is_set():
             if len(self._tasks) < BATCH_TASKS:
                 self._is_due.wait(DELAY_S)
