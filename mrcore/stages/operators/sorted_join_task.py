@@ -48,6 +48,7 @@ def _join(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     rows_per_range: list[int] = []
 
     def write_sorted(part: Part) -> None:
+        """Sorts the loaded rows, and writes the joined rows to ``part``; without ``plan.ranges``, the probe rows."""
         rows_per_range.extend(join.sort(plan.partitions))
         pipeline = RowPipeline(plan.writing.columns, () if plan.ranges is None else plan.writing.steps)
         output = PythonOutput(part, -1)

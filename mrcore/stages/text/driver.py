@@ -113,7 +113,10 @@ class TextTasks(StageTasks):
         return find_splitters(RowKeys(files, partitions, rows, text=text.keys, values=values))
 
     def run_maps_alone(self) -> list[TaskResult]:
-        """Runs the map tasks and returns their results. Starts workers for the reduce tasks if a stream was long."""
+        """Runs the map tasks as a step of their own, and returns their results.
+
+        Then sizes the reduce phase from the bytes that they read, and starts more workers if it needs them.
+        """
         steps = self.steps
         maps = super().run_maps_alone()
         steps.tokens[self.index] = sum(result.tokens for result in maps)

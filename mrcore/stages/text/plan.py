@@ -78,11 +78,11 @@ class TextReducer(StageKind, frozen=True):
         return False
 
     def shuffles_buckets(self, graph: StageGraph, index: int, sizing: Sizing) -> bool:
-        """Returns whether the stage shuffles unsorted buckets (:mod:`mrcore.stages.text.distribution`), not sorted
-        runs.
+        """Returns whether the stage shuffles unsorted buckets instead of sorted runs.
 
-        The stage must have its own map and reduce tasks, and plain text that can be sampled, unless the buckets are
-        hash ranges. A job that mrcore 0.9.0 started continues with its existing sorted runs.
+        The stage must have its own map and reduce tasks, and an input of known size. The input must also be plain text
+        that can be sampled, unless the buckets are hash ranges. A job that mrcore 0.9.0 started continues with its
+        existing sorted runs. See :mod:`mrcore.stages.text.distribution`.
         """
         stage = graph.stages[index]
         if graph.maps_of(index) != index or isinstance(stage.emit, Runs) or sizing.is_legacy:

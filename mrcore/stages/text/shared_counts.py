@@ -33,9 +33,10 @@ def count_shuffles(graph: StageGraph) -> Iterator[tuple[int, bytes, Stage]]:
 
 
 def _shuffles_of_one_text(graph: StageGraph, indexes: Sequence[int]) -> Iterator[tuple[int, bytes, Stage]]:
-    """Yields the items of :func:`count_shuffles` for the stages that read the same keys.
+    """Yields (stage index, shuffle digest, shuffle-only stage) for stages that read the same keys of one text.
 
-    A stage that needs only the number of keys takes it from the other stages, if there are any.
+    Stages with equal digests can share one shuffle. A stage that needs only the number of keys takes it from the other
+    stages. If all stages need only that number, nothing is yielded.
     """
     if all(graph.stages[index].exchange is None for index in indexes):
         return

@@ -61,7 +61,7 @@ class LineFeed:
 
     @property
     def sink(self) -> LineFeed:
-        """This object, which has the ``window``, ``memory`` and ``key_share`` that callers read from a feed's sink."""
+        """This object itself. Callers read ``window``, ``memory`` and ``key_share`` from ``sink``."""
         return self
 
     def distribute(self, source: TextSource, run: RunWriter, env: TaskEnv) -> int:
