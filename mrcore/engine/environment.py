@@ -97,7 +97,7 @@ class TaskEnv:
         self._reusable = sink
 
     def free_kept(self) -> None:
-        """Frees the object saved by :meth:`give`, but not the objects cached by :meth:`share`."""
+        """Frees the object saved by :meth:`give` for the next task, but not those cached by :meth:`share`."""
         self._reusable = None
 
     def share(self, kind: str, scheme: object, make: Callable[[], T]) -> T:

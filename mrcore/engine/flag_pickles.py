@@ -23,6 +23,7 @@ def repair_flag_pickles() -> None:
     make_combination = vars(enum.Flag)["_missing_"].__func__
 
     def reduce_flag(flag: enum.Flag, protocol: int) -> Any:
+        """Returns the original pickle recipe of a flag if it loads correctly, and otherwise pickles it by value."""
         intern_flag(flag)  # the flag may have been created before the patch
         with contextlib.suppress(TypeError, ValueError, AttributeError):
             rebuild, arguments = faulty_reduce(flag, protocol)

@@ -42,12 +42,12 @@ def grouper_least(partitions: int) -> int:
 
 
 def grouped_merge_least(partitions: int) -> int:
-    """Returns the minimum memory of a task of :mod:`mrcore.stages.operators.grouped_merge`."""
+    """Returns the minimum memory of a reduce task that merges sorted runs and groups the resulting rows."""
     return GROUPS_SHARE * max(grouper_least(partitions), MERGE_LEAST)
 
 
 def session_merge_least(partitions: int) -> int:
-    """Returns the minimum memory of a task of :mod:`mrcore.stages.aggregate.session_merge`."""
+    """Returns the minimum memory of a reduce task that merges partial session windows into sessions."""
     return SESSION_SHARES * max(bytes_min(partitions), MERGE_LEAST)
 
 

@@ -92,6 +92,7 @@ def inputs_of(spec: TaskSpec) -> list[Span]:
 
 
 def _is_input(span: Span) -> bool:
+    """Whether a span is in one of the user's input files, rather than an intermediate file or a message source."""
     return span.document != NO_DOCUMENT and not span.left and span.messages is None
 
 
