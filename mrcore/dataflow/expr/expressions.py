@@ -118,7 +118,10 @@ class Expr(NumberMethods, Operand):
 
     @property
     def made(self) -> Expression:
-        """The expression tree for use in a plan. Raises ``UsageError`` if it still contains placeholders."""
+        """The expression tree for use in a plan.
+
+        Raises ``UsageError`` if it still contains a placeholder, such as an aggregate or a selector of several columns.
+        """
         expression = self.unresolved
         for placeholder in placeholders_in(expression):
             raise misplaced_placeholder_error(placeholder)
@@ -126,7 +129,7 @@ class Expr(NumberMethods, Operand):
 
     @property
     def unresolved(self) -> Expression:
-        """The expression tree, which may still contain placeholders (:mod:`mrcore.dataflow.expr.placeholders`)."""
+        """The expression tree, which may still contain placeholders for aggregates and column selectors."""
         return compact(self._calls)
 
     @property
@@ -1513,7 +1516,11 @@ class Expr(NumberMethods, Operand):
         return self._derive(placeholder, self._name)
 
     def _derive(self, expression: Expression, name: str, parts: Sequence[Expr] = ()) -> Expr:
-        """Wraps an expression tree as an ``Expr`` that inherits the recorded strings of this one and of ``parts``."""
+        """Wraps an expression tree as an ``Expr`` with the output name ``name``.
+
+        It inherits the string literals recorded in this expression and in ``parts``, which are used to warn if a
+        literal is also the name of a column.
+        """
         return Expr(expression, name)._record_string_literals(self, *parts)
 
     def _record_string_literals(self, *operands: object) -> Expr:
@@ -1569,7 +1576,7 @@ class Expr(NumberMethods, Operand):
         try:
             result = expression_of(aggregate) == other if is_equal else expression_of(aggregate) != other
         except UsageError:
-            # The number is out of range; other objects are simply not column values.
+            # Report a number that is out of range. Any other object is not a column value, so Python compares it.
             if isinstance(other, int | Decimal):
                 raise
             return NotImplemented
@@ -1781,12 +1788,15 @@ def n_unique(*columns: str) -> Expr:
 
 
 def _row_count(count: Any, minimum: int, method: str) -> int:
-    """Validates the row count of a shift or a frame, and caps it at the largest int64, which no table reaches."""
+    """Validates the row count of a shift, a rolling window or ``top_k()``, and caps it at the largest int64."""
     return min(whole_number(count, minimum, f"the number of rows of {method}()"), INT_MAX)
 
 
 def _frame_length(window_size: Any) -> str | int:
-    """Validates the ``window_size`` of a time frame. Returns a duration as text, or an int for a size like ``3i``."""
+    """Validates the ``window_size`` of a ``rolling_*_by()`` method.
+
+    Returns a duration as text, or an int for a size like ``3i``.
+    """
     from mrcore.windowing.times import parse_period
 
     if isinstance(window_size, str) and window_size.endswith("i") and window_size[:-1].isdecimal():
@@ -1933,7 +1943,10 @@ def _literal(value: Any) -> Lit:
 
 
 def _entry_of(value: Any) -> Any:
-    """Encodes a value as an entry of an ``is_in()`` set; see :data:`mrcore.engine.expr.expressions.SET`."""
+    """Encodes a value as an entry of an ``is_in()`` set; see :data:`mrcore.engine.expr.expressions.SET`.
+
+    Ints, floats, strings, bools and None stand for themselves. Other values, such as dates, become ``(value, type)``.
+    """
     if type(value) is float or (type(value) is int and abs(value) <= INT_MAX):
         return value
     literal = _literal(value)
