@@ -669,7 +669,7 @@ class TaskSpec(msgspec.Struct, frozen=True):
 
     @property
     def unaligned_rows(self) -> RowSource | None:
-        """The task's row source if its spans may start inside quotes, and otherwise None."""
+        """The task's row source if its byte ranges may start inside a quoted CSV field, and otherwise None."""
         rows = self.source.rows if isinstance(self.source, TextSource) else self.source
         if not isinstance(rows, RowSource) or (rows.spans and rows.spans[0].messages is not None):
             return None

@@ -103,7 +103,10 @@ def expect_chunks(
 
 
 def _upload(spec: TaskSpec, result: TaskResult, env: TaskEnv) -> TaskResult:
-    """Uploads a task's output files, replaces the output with a receipt, and returns the updated result."""
+    """Uploads a task's output files, and returns the updated result.
+
+    The local output is replaced with a receipt: a small file that lists the uploaded objects.
+    """
     single_part = FolderPart(os.path.basename(env.output), "", result.records_out, result.bytes_out, result.check)
     parts = read_list(env.output) if getattr(spec.target, "is_list", False) else [single_part]
 

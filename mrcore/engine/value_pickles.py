@@ -33,7 +33,10 @@ def dumps(value: object) -> bytes:
 
 
 def dumps_by_name(value: object) -> bytes:
-    """Pickles like ``pickle.dumps``, with the same errors, but also accepts stored copies of classes in a replay."""
+    """Pickles like ``pickle.dumps``, with the same errors.
+
+    While a stream replays with stored copies of classes that have since been edited, it also accepts those copies.
+    """
     try:
         return pickle.dumps(value, 5)
     except pickle.PicklingError:
@@ -43,7 +46,11 @@ def dumps_by_name(value: object) -> bytes:
 
 
 def loads(data: bytes) -> Any:
-    """Unpickles a value. A StopIteration from its class becomes a RuntimeError, or it would silently end a group."""
+    """Unpickles a value.
+
+    A StopIteration raised by its class becomes a RuntimeError, because it would silently end the caller's loop over a
+    key's values.
+    """
     try:
         return CopyUnpickler(io.BytesIO(data)).load() if RUNNING.copies else pickle.loads(data)
     except StopIteration as error:
