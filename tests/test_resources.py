@@ -118,12 +118,12 @@ class TestVersion2:
             ("many few", 8),
         ],
     )
-    def test_quotas(self, machine, quota, cores):
+    def test_cpu_quotas_limit_the_cores(self, machine, quota, cores):
         machine({"system.slice/cpu.max": quota}, self.OWN)
         assert resources.cores() == cores
 
     @pytest.mark.parametrize("own", ["0::/\n", "0::/../../elsewhere\n", "0::\n", "0::/a:b/c\n", "0::relative\n"])
-    def test_odd_places_of_ones_own_group(self, machine, own):
+    def test_limits_are_found_for_unusual_group_paths(self, machine, own):
         machine({"memory.max": GIB, "memory.current": 0, "cpu.max": "200000 100000"}, own)
         assert (resources.cores(), resources.available_memory()) == (2, GIB)
 
@@ -131,7 +131,7 @@ class TestVersion2:
 class TestVersion1:
     OWN = "5:cpu,cpuacct:/docker/abc\n4:memory:/docker/abc\n3:cpuset:/\n1:name=systemd:/docker/abc\n"
 
-    def test_limits_of_the_own_group(self, machine):
+    def test_the_limits_of_the_current_cgroup_apply(self, machine):
         machine(
             {
                 "memory/docker/abc/memory.limit_in_bytes": 3 * GIB,
@@ -168,7 +168,7 @@ class TestVersion1:
         )
         assert resources.available_memory() == 7 * GIB
 
-    def test_a_limit_above_the_root_that_a_container_sees(self, machine):
+    def test_a_limit_above_the_root_that_a_container_sees_applies(self, machine):
         machine(
             {
                 "memory/memory.limit_in_bytes": (1 << 63) - 4096,
@@ -179,7 +179,7 @@ class TestVersion1:
         )
         assert resources.available_memory() == 2 * GIB
 
-    def test_controllers_that_are_mounted_in_another_order(self, machine):
+    def test_controllers_are_found_in_any_mount_order(self, machine):
         machine({"cpu/a/cpu.cfs_quota_us": 200_000, "cpu/a/cpu.cfs_period_us": 100_000}, "5:cpuacct,cpu:/a\n")
         assert resources.cores() == 2
 
@@ -195,7 +195,7 @@ class TestVersion1:
         )
         assert (resources.cores(), resources.available_memory()) == (8, 64 * GIB)
 
-    def test_both_versions_at_once(self, machine):
+    def test_limits_of_both_versions_apply_together(self, machine):
         machine(
             {
                 "memory/docker/abc/memory.limit_in_bytes": 3 * GIB,

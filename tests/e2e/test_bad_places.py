@@ -37,7 +37,7 @@ def large(shell, new_words):
 class TestFullDisk:
     @pytest.mark.sampled(4)
     @pytest.mark.parametrize("split", ["300K", "64M"])
-    def test_temporary_files(self, shell, large, small_disk, workers, split):
+    def test_a_full_temporary_disk_fails_the_job_and_is_cleaned_up(self, shell, large, small_disk, workers, split):
         twice = ("--max-attempts", "2")
         done = shell.run("wordcount", large, "-j", workers, "--split", split, "--tmp", str(small_disk), *twice)
         assert done.failed(5, "no space left", "--tmp or -o")
@@ -45,7 +45,7 @@ class TestFullDisk:
 
     @pytest.mark.sampled(4)
     @pytest.mark.parametrize("args", [("-R", "3"), ("--single",), ("--split", "200K")], ids=str)
-    def test_output(self, shell, large, small_disk, workers, args):
+    def test_a_full_output_disk_fails_the_job(self, shell, large, small_disk, workers, args):
         out = f"{small_disk}/out" if "--single" in args else f"{small_disk}/a/b"
         done = shell.run("wordcount", large, "-j", workers, "-o", out, *args, *ONCE)
         assert done.failed(5, "no space left", "--tmp or -o")
@@ -54,7 +54,7 @@ class TestFullDisk:
         assert os.listdir(shell.tmp) == []
 
     @pytest.mark.sampled(2)
-    def test_standard_output_to_a_file(self, shell, large, small_disk, workers):
+    def test_standard_output_to_a_full_disk_is_an_error(self, shell, large, small_disk, workers):
         for mode in ("wb", "ab"):  # as the shell's > and >>
             with open(small_disk / "out", mode) as file:
                 done = shell.run("wordcount", "-j", workers, large, stdout=file)
@@ -73,7 +73,7 @@ class TestFullDisk:
 
 
 class TestPermissions:
-    def test_input(self, shell, unprivileged):
+    def test_an_unreadable_input_is_an_error(self, shell, unprivileged):
         (shell.folder / "locked" / "in").mkdir(parents=True)
         shell.write("locked/in/x", b"a")
         shell.write("secret", b"a b")
@@ -87,7 +87,7 @@ class TestPermissions:
         assert not (shell.folder / "out").exists()
         os.chmod(shell.folder / "locked" / "in", 0o755)
 
-    def test_standard_input_that_was_opened_with_more_rights(self, shell, unprivileged):
+    def test_standard_input_that_was_opened_with_more_rights_is_read(self, shell, unprivileged):
         shell.write("secret", b"a b a")
         with open(shell.folder / "secret", "rb") as file:
             os.chmod(shell.folder / "secret", 0)
@@ -100,7 +100,7 @@ class TestPermissions:
     @pytest.mark.parametrize(
         "args", [("-o", "ro"), ("-o", "ro/a"), ("-o", "ro/a/b"), ("--single", "-o", "ro/a"), ("--tmp", "ro")], ids=str
     )
-    def test_output(self, shell, unprivileged, args):
+    def test_a_read_only_output_folder_is_refused(self, shell, unprivileged, args):
         shell.write("x", b"a")
         (shell.folder / "ro").mkdir(mode=0o555)
         done = shell.run("wordcount", "x", *args, prefix=unprivileged)

@@ -54,7 +54,7 @@ def unprivileged():
 class TestMemory:
     @pytest.mark.sampled(4)
     @pytest.mark.parametrize(("verb", "how"), thinned(VERBS, [("0", "1"), ("2", "1"), ("2", "20")]))
-    def test_too_little_is_refused_with_the_least_and_the_least_does(self, shell, large, verb, how):
+    def test_too_little_memory_is_refused_and_the_stated_minimum_works(self, shell, large, verb, how):
         workers, reducers = how
         args = command(verb, "-j", workers, "-R", reducers, "-o", "out", "--split", "500K")
         refused = shell.run(*args, large, "--memory", "1MiB")
@@ -73,13 +73,13 @@ class TestMemory:
         assert answer(shell.folder / "out") == expected
 
     @pytest.mark.parametrize("memory", ["0", "1", "4095KiB"])
-    def test_nothing_at_all_is_refused_the_same_way(self, shell, memory):
+    def test_zero_memory_is_refused_the_same_way(self, shell, memory):
         shell.write("x", b"a")
         assert shell.run("wordcount", "x", "--memory", memory).failed(5, "not enough memory", "4097KiB or more")
         assert shell.run("wordcount", "x", "--memory", memory, "--dry-run").failed(5, "not enough memory")
 
     @pytest.mark.parametrize("memory", ["", "-1", "much", "1Q", "1e99"])
-    def test_what_is_no_size(self, shell, memory):
+    def test_an_invalid_size_is_a_usage_error(self, shell, memory):
         shell.write("x", b"a")
         assert shell.run("wordcount", "x", f"--memory={memory}").failed(2, "size")
         assert shell.run("wordcount", "x", f"--tmp-limit={memory}").failed(2, "size")
@@ -150,13 +150,13 @@ class TestTmp:
             ],
         ),
     )
-    def test_a_place_that_cannot_be_used(self, shell, large, verb, place):
+    def test_an_unusable_temporary_folder_is_refused(self, shell, large, verb, place):
         place, said = place
         for more in ((), ("-o", "one") if verb.startswith(("distinct", "top")) else ("-o", "one", "--single")):
             assert shell.run(*command(verb, "--tmp", place, *more), large).failed(4, said)
         assert os.listdir(shell.folder) == ["large"]
 
-    def test_one_that_is_read_only(self, shell, large, unprivileged):
+    def test_a_read_only_temporary_folder_is_refused(self, shell, large, unprivileged):
         (shell.folder / "ro").mkdir(mode=0o555)
         done = shell.run("index", "--tmp", "ro", large, prefix=unprivileged)
         assert done.failed(4, "cannot write: ro", "permission denied")
@@ -165,7 +165,7 @@ class TestTmp:
 
     @pytest.mark.sampled(4)
     @pytest.mark.parametrize(("verb", "workers"), thinned(["ngrams", "index", "distinct", "top"], ["0", "1"]))
-    def test_one_that_is_full(self, shell, large, small_disk, verb, workers):
+    def test_a_full_temporary_disk_fails_the_job(self, shell, large, small_disk, verb, workers):
         once = ("--max-attempts", "1")
         done = shell.run(*command(verb, "-j", workers, "--split", "300K", "--tmp", str(small_disk), *once), large)
         assert done.failed(5, "no space left", "--tmp or -o")
@@ -181,7 +181,7 @@ class TestTmp:
             [("0",), ("2MB", "-o", "out"), ("2MB",), ("0", "-o", "out")],
         ),
     )
-    def test_a_limit_that_is_reached_in_the_middle(self, shell, large, verb, workers, how):
+    def test_reaching_the_limit_fails_the_job_and_cleans_up(self, shell, large, verb, workers, how):
         args = command(verb, "-j", workers, "--split", "300K", "--memory", "20MiB", "--tmp-limit", *how)
         done = shell.run(*args, large)
         assert done.failed(5, "temporary files would take more than", "raise --tmp-limit")
@@ -191,7 +191,7 @@ class TestTmp:
 
     @pytest.mark.slow
     @pytest.mark.parametrize("verb", some(["wordcount", "ngrams", "index", "distinct", "top"], 1, 2))
-    def test_a_limit_that_is_not_reached(self, shell, watch, large, verb):
+    def test_a_job_within_the_limit_succeeds(self, shell, watch, large, verb):
         args = command(verb, "-j", "2", "--split", "300K", "--tmp-limit", "30MB")
         watched = watch(*args, large, folder=shell.tmp)
         assert (watched.status, watched.err) == (0, b"")
@@ -240,20 +240,20 @@ class TestEstimates:
 
     @pytest.mark.slow
     @pytest.mark.parametrize("verb", ESTIMATED)
-    def test_of_words_that_do_not_repeat(self, shell, watch, request, large, verb):
+    def test_estimates_hold_for_distinct_words(self, shell, watch, request, large, verb):
         _, _, about = self.check(shell, watch, verb, large, "--memory", "64MiB")
         assert about["tmp"]["peak"] > 1_000_000
         assert about["counters"]["spills"] == 0
 
     @pytest.mark.sampled(4)
     @pytest.mark.parametrize(("verb", "kind"), thinned(ESTIMATED, ["many words", "few", "one"]))
-    def test_of_words_that_do_and_of_next_to_nothing(self, shell, watch, text, verb, kind):
+    def test_estimates_hold_for_repeated_words_and_tiny_input(self, shell, watch, text, verb, kind):
         shell.write("x", {"many words": text * 10, "few": b"a b\nc d\n" * 2000, "one": b"a"}[kind])
         self.check(shell, watch, verb, "x", "--memory", "64MiB")
 
     @pytest.mark.slow
     @pytest.mark.parametrize("verb", some(["wordcount", "index", "distinct", "top"], 1))
-    def test_when_the_merge_takes_several_passes(self, shell, watch, distinct_words, verb):
+    def test_estimates_hold_when_the_merge_takes_several_passes(self, shell, watch, distinct_words, verb):
         self.check(shell, watch, verb, distinct_words, "--memory", "6MiB", "-j", "0", "--split", "512K")
 
     def test_what_json_says_was_used_is_not_above_the_estimate(self, shell, watch, large):
@@ -267,7 +267,7 @@ class TestEstimates:
 class TestDescriptors:
     @pytest.mark.slow
     @pytest.mark.parametrize(("workers", "files"), some([("0", 12), ("0", 40), ("2", 28), ("2", 40)], 0, 2))
-    def test_few_of_them_many_partitions_and_many_runs(self, shell, large, workers, files):
+    def test_few_descriptors_suffice_for_many_partitions_and_runs(self, shell, large, workers, files):
         args = ("wordcount", "-R", "30", "--memory", "20MiB", large)
         limit = ["prlimit", f"--nofile={files}"]
         done = shell.run(*args, "--split", "100K", "-j", workers, "--json", "-o", "few", prefix=limit)
@@ -278,13 +278,13 @@ class TestDescriptors:
         assert shell.run(*args, "-j", "0", "-o", "many").status == 0
         assert answer(shell.folder / "few") == answer(shell.folder / "many")
 
-    def test_too_few_for_workers_is_said(self, shell, large):
+    def test_too_few_descriptors_for_workers_are_reported(self, shell, large):
         done = shell.run("wordcount", "-j", "2", large, "-o", "out", prefix=["prlimit", "--nofile=12"])
         assert done.failed(1, "too many open files: ", "lower -j")
         assert shell.gone()
         assert os.listdir(shell.folder) == ["large"]
 
-    def test_an_index_of_many_runs(self, shell, large):
+    def test_few_descriptors_suffice_for_an_index_of_many_runs(self, shell, large):
         args = ("index", "--split", "50K", "-j", "0", "--memory", "8MiB", large)
         few = shell.run(*args, prefix=["prlimit", "--nofile=12"])
         assert (few.status, few.err) == (0, b"")

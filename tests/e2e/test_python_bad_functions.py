@@ -251,7 +251,7 @@ class TestWhatCannotTravel:
         for words in ("cannot be pickled: ", *said):
             assert words in str(caught.value)
 
-    def test_attributes(self):
+    def test_unpicklable_attributes_are_refused(self):
         class Job(mr.MapReduce):
             def __init__(self, part):
                 self.fine = 1
@@ -273,7 +273,7 @@ class TestWhatCannotTravel:
                         mr.run(make(part), os.devnull, executor=mr.Inline())
                     assert where in str(caught.value)
 
-    def test_closures_defaults_and_partial_functions(self):
+    def test_unpicklable_closures_defaults_and_partial_functions_are_refused(self):
         import functools
 
         lock = threading.Lock()
@@ -292,7 +292,7 @@ class TestWhatCannotTravel:
         exec("def function(x, *, keep=lock): return x", made)
         self.refused(items.map(made["function"]), "-> default of keep")
 
-    def test_an_object_that_does_not_like_to_be_looked_at(self):
+    def test_an_object_that_raises_on_inspection_is_refused(self):
         class Shy:
             def __getattr__(self, name):
                 raise ValueError("do not look")
@@ -303,13 +303,13 @@ class TestWhatCannotTravel:
         shy = Shy()
         self.refused(mr.from_items([1]).map(lambda x: shy), "'s shy, of type", "ValueError: do not touch")
 
-    def test_items_and_values(self):
+    def test_unpicklable_items_and_values_are_refused(self):
         self.refused(mr.from_items([threading.Lock()]), "a value of type lock")
         self.refused(mr.from_items([1]).map(lambda x: (1, [iter(x for x in ())])), "a value of type list[0]")
         grouped = mr.from_items([(1, 2), (1, 3)]).group_by_key()
         self.refused(grouped.map(lambda pair: [pair[1]]), "the values of a group cannot be kept")
 
-    def test_a_value_of_a_combiner(self, shell):
+    def test_an_unpicklable_combiner_value_fails_the_job(self, shell):
         write_job(shell, "pass")
         more = "\n    def combine(self, key, values, ctx): yield key, (x for x in ())\n"
         more += "    def reduce(self, *a): return []\n"
@@ -318,7 +318,7 @@ class TestWhatCannotTravel:
             done = shell.run("run", "job.py", "in", "-j", workers)
             assert done.failed(1, "cannot be pickled: a value of type generator")
 
-    def test_a_job_that_does_not_load(self):
+    def test_a_job_that_cannot_be_unpickled_is_an_error(self):
         class Job(mr.MapReduce):
             def map(self, record, ctx):
                 yield 1, 1

@@ -66,7 +66,7 @@ class TestSftp(OnServer, mr.testing.ReadOnlyStoreContract):
 
 @pytest.mark.parametrize("server", ["rclone_s3"], indirect=True)
 class TestRclone(OnServer):
-    def test_it_lets_several_racers_win(self, store, folder):
+    def test_rclone_lets_several_racers_win(self, store, folder):
         with pytest.raises(AssertionError, match="calls succeeded for one key"):
             mr.testing.StoreContract().test_one_of_many_racers_creates_an_object(store, folder)
 

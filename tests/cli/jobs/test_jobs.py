@@ -82,7 +82,7 @@ def failed():
 
 
 class TestList:
-    def test_has_a_line_a_job_and_the_newest_last(self, jobs, failed):
+    def test_the_list_has_one_line_per_job_with_the_newest_last(self, jobs, failed):
         living = JobRecord.begin({"verb": "wordcount"})
         out, err = jobs("list")
         head, first, second = out.splitlines()
@@ -104,7 +104,7 @@ class TestList:
         living.log_event("phase", name="map", step=0, stage=0, tasks=4)
         living.end("succeeded")
 
-    def test_is_an_array_of_json(self, jobs, failed):
+    def test_the_json_list_is_an_array(self, jobs, failed):
         (job,) = json.loads(jobs("list", "--json")[0])
         assert 0 <= job.pop("elapsed_s") < 60
         assert job.pop("started")
@@ -118,12 +118,12 @@ class TestList:
             "pid": os.getpid(),
         }
 
-    def test_where_no_job_ran_is_no_error(self, jobs):
+    def test_an_empty_history_is_not_an_error(self, jobs):
         out, err = jobs("list")
         assert out == "" and err.startswith("mrcore: no jobs are recorded in /")
         assert jobs("list", "--json") == ("[]\n", "")
 
-    def test_shows_damaged_records_too(self, jobs, failed, state):
+    def test_the_list_shows_damaged_records_too(self, jobs, failed, state):
         (state / failed.id / "job.json").write_bytes(b"\x1b[2J{")
         (state / failed.id / "status.json").write_bytes(b"{" * 10_000)
         (state / "20200101-000000-000000").mkdir()
@@ -138,7 +138,7 @@ class TestList:
 
 
 class TestShow:
-    def test_counts_attempts_of_each_phase(self, jobs, failed):
+    def test_show_counts_attempts_of_each_phase(self, jobs, failed):
         about = json.loads(jobs("show", "last", "--json")[0])
         of_map, of_reduce = about["phases"]
         assert {name: of_map[name] for name in ("tasks", "committed", "attempts", "retries", "failed", "lost")} == {
@@ -160,7 +160,7 @@ class TestShow:
         assert about["errors"] == {"its worker died": 1, "ValueError: \x1b[31m": 1}
         assert (about["state"], about["error"], about["damage"]) == ("failed", "task map/1 failed 4 times", [])
 
-    def test_says_the_same_to_people(self, jobs, failed):
+    def test_the_text_output_has_the_same_facts_as_the_json(self, jobs, failed):
         out, err = jobs("show", failed.id)
         lines = [re.sub(r"\d+\.\d+", "SECONDS", " ".join(line.split())) for line in out.splitlines()]
         assert err == ""
@@ -179,12 +179,12 @@ class TestShow:
         ):
             assert line in lines, line
 
-    def test_has_the_traceback_of_what_failed(self, jobs):
+    def test_show_prints_the_traceback_of_a_failure(self, jobs):
         record = JobRecord.begin({})
         record.end("failed", "ValueError: x", traceback='File "a.py"\n  \x1bx\nValueError: x')
         assert jobs("show", "last")[0].endswith('\n\nFile "a.py"\n  \\x1bx\nValueError: x\n')
 
-    def test_says_how_long_a_function_is_at_one_record(self, jobs):
+    def test_show_reports_the_time_spent_on_one_record(self, jobs):
         record = JobRecord.begin({})
         record.progress(slow=[["w1", "in/a", 40, 75.0]], share=0.5, stage=[1, 2])
         record.tick()
@@ -192,13 +192,13 @@ class TestShow:
         record.end("succeeded")
         assert "at one record" not in jobs("show", "last")[0]
 
-    def test_of_a_job_that_just_began(self, jobs):
+    def test_a_job_that_just_began_is_shown_as_running(self, jobs):
         record = JobRecord.begin({})
         out, _ = jobs("show", "last")
         assert out.startswith(f"job {record.id}: running, ")
         record.end("succeeded")
 
-    def test_finds_counters_in_the_events_of_a_job_that_crashed(self, jobs, state):
+    def test_show_finds_counters_in_the_events_of_a_job_that_crashed(self, jobs, state):
         record = JobRecord.begin({})
         record.log_event("counters", counters={"words": 5})
         record.end("succeeded")
@@ -208,7 +208,7 @@ class TestShow:
 
 
 class TestLogs:
-    def test_are_what_workers_printed_cut_by_attempts(self, jobs, failed, shell):
+    def test_logs_are_worker_output_split_by_attempt(self, jobs, failed, shell):
         done = shell.run("jobs", "logs", "last")
         assert done.status == 0
         assert done.out == b"imported\nof map 0 \xff\x00 without end\nlog: half\\nway\nlast words\nTraceback\n"
@@ -229,20 +229,20 @@ class TestLogs:
             ("map/2", "", 1),
         ],
     )
-    def test_of_one_task(self, failed, shell, task, out, heads):
+    def test_logs_can_be_limited_to_one_task(self, failed, shell, task, out, heads):
         done = shell.run("jobs", "logs", "last", "--task", task)
         assert (done.status, done.out.decode(errors="surrogateescape")) == (0, out)
         assert done.err.count(b"==>") == heads
 
-    def test_of_what_failed(self, jobs, failed):
+    def test_logs_can_be_limited_to_failed_attempts(self, jobs, failed):
         out, err = jobs("logs", "last", "--failed")
         assert (out, err.count("==>")) == ("last words\nTraceback\n", 2)
 
     @pytest.mark.parametrize("task", ["map/9", "reduce/0", "nothing", "p0.0", "", "/", "\x1b"])
-    def test_of_a_task_that_there_is_not(self, shell, failed, task):
+    def test_an_unknown_task_is_a_usage_error(self, shell, failed, task):
         assert shell.run("jobs", "logs", "last", "--task", task).failed(2, "no task", "it has map/0 to map/2")
 
-    def test_of_a_job_whose_tasks_did_not_start_are_whole_logs(self, jobs):
+    def test_whole_logs_are_shown_if_no_task_started(self, jobs):
         record = JobRecord.begin({})
         printed(record, "w0", b"ImportError\n")
         record.log_event("note", kind="log", text="of nobody")
@@ -250,7 +250,7 @@ class TestLogs:
         assert jobs("logs", "last") == ("ImportError\nlog: of nobody\n", "==> w0, outside of tasks <==\n")
         assert jobs("logs", "last", "--task", "map/0", status=2)[1].endswith("none of its tasks started\n")
 
-    def test_of_two_workers_have_a_map_task_before_the_reduce_task_that_needs_it(self, shell):
+    def test_logs_of_two_workers_show_a_map_task_before_its_reduce_task(self, shell):
         record = JobRecord.begin({})
         for attempt, worker in (("p0.0.0.0", "w1"), ("p0.1.0.0", "w0")):
             record.log_event("start", attempt=attempt, worker=worker)
@@ -259,7 +259,7 @@ class TestLogs:
         record.end("succeeded")
         assert shell.run("jobs", "logs", "last").out == b"p0.0.0.0\np0.1.0.0\n"
 
-    def test_to_a_reader_that_has_enough(self, shell):
+    def test_a_closed_pipe_is_not_an_error_but_a_full_device_is(self, shell):
         record = JobRecord.begin({})
         printed(record, "w0", b"line\n" * 1_000_000)
         record.end("succeeded")
@@ -267,7 +267,7 @@ class TestLogs:
         assert (done.status, done.out) == (0, b"line\n")
         assert shell.sh("mrcore jobs logs last 2>/dev/null >/dev/full").status == 5
 
-    def test_show_every_byte_once_whatever_ranges_are_forged(self):
+    def test_logs_show_every_byte_once_whatever_ranges_are_forged(self):
         logs = ([5, 9], [0, 3], [7, 20], None, [50, 60], [2, 2])
         events = []
         for task, log in enumerate(logs):
@@ -284,7 +284,7 @@ class TestLogs:
 
 
 class TestCancel:
-    def test_leaves_the_mark_and_waits_for_the_end(self, jobs):
+    def test_cancel_leaves_the_mark_and_waits_for_the_end(self, jobs):
         record = JobRecord.begin({})
 
         def work():
@@ -298,19 +298,19 @@ class TestCancel:
         worker.join()
         assert (out, err) == (f"job {record.id}: cancelled\n", "")
 
-    def test_of_a_job_that_does_not_hear(self, jobs):
+    def test_an_unresponsive_job_is_reported_as_still_running(self, jobs):
         record = JobRecord.begin({})
         out, err = jobs("cancel", record.id, "--wait", "0.1", status=1)
         assert (out, "still running after 0.1 s" in err) == ("", True)
         assert record.cancel_wanted()
         record.end("succeeded")
 
-    def test_of_a_job_that_does_not_run(self, shell, failed):
+    def test_cancelling_an_ended_job_is_a_usage_error(self, shell, failed):
         assert shell.run("jobs", "cancel", "last").failed(2, f"{failed.id} is not running: it failed")
         assert not failed.cancel_wanted()
 
     @pytest.mark.parametrize("wait", ["-1", "nan", "inf", "soon"])
-    def test_for_a_time_that_is_none(self, shell, failed, wait):
+    def test_an_invalid_wait_time_is_a_usage_error(self, shell, failed, wait):
         assert shell.run("jobs", "cancel", "last", f"--wait={wait}").failed(2)
 
 

@@ -128,7 +128,7 @@ def test_the_log_has_a_stamp_before_each_line(shell):
 
 
 class TestOutput:
-    def test_is_a_file_that_is_whole_or_not_there(self, shell, record):
+    def test_the_trace_file_is_complete_or_absent(self, shell, record):
         assert shell.run("trace", "last", "-o", "trace.json").out == b""
         check(json.loads((shell.folder / "trace.json").read_bytes()), [])
         assert os.listdir(shell.folder) == ["trace.json"]
@@ -148,12 +148,12 @@ class TestOutput:
             ("/dev/null", 4, "redirect standard output"),
         ],
     )
-    def test_that_cannot_be(self, shell, record, path, status, said):
+    def test_an_unusable_output_path_is_refused(self, shell, record, path, status, said):
         (shell.folder / "here").mkdir()
         assert shell.run("trace", "last", "--overwrite", "-o", path).failed(status, said)
         assert os.listdir(shell.folder) == ["here"]
 
-    def test_to_a_full_or_closed_standard_output(self, shell, record):
+    def test_a_full_or_closed_standard_output_is_an_error(self, shell, record):
         assert shell.sh("mrcore trace last >/dev/full").failed(5, "no space left: standard output")
         assert shell.sh("mrcore trace last >&-").failed(4, "it is closed")
         assert shell.sh("set -o pipefail; mrcore trace last | true").err == b""

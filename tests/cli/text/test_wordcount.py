@@ -92,26 +92,26 @@ class TestInput:
 
     @pytest.mark.sampled(2)
     @pytest.mark.parametrize("workers", ["0", "2"])
-    def test_a_redirected_file_from_where_it_was_read_to(self, shell, source, text, count_lines, workers):
+    def test_a_redirected_file_is_read_from_its_current_offset(self, shell, source, text, count_lines, workers):
         skip = "dd bs=1000 count=1 of=/dev/null 2>/dev/null"
         done = shell.sh(f"({skip}; mrcore wordcount -j {workers} --split 7K) < in.txt")
         assert done.out == count_lines(text[1000:])
         assert shell.sh(f"mrcore wordcount -j {workers} --split 7K < in.txt").out == count_lines(text)
 
-    def test_standard_input_among_files(self, shell):
+    def test_standard_input_can_be_mixed_with_files(self, shell):
         shell.write("x", b"a")
         shell.write("y", b"b")
         for workers in ("0", "2"):
             done = shell.run("wordcount", "-j", workers, "x", "-", "y", "-", stdin_bytes=b"c a")
             assert done.out == b"a\t2\nb\t1\nc\t1\n"
 
-    def test_a_deleted_file_as_standard_input(self, shell):
+    def test_a_deleted_file_as_standard_input_is_read(self, shell):
         shell.write("x", b"a b a")
         assert shell.sh("exec 0<x; rm x; mrcore wordcount -j 2").out == b"a\t2\nb\t1\n"
 
     @pytest.mark.sampled(2)
     @pytest.mark.parametrize("workers", ["0", "2"])
-    def test_fifos_process_substitution_and_inherited_descriptors(self, shell, workers):
+    def test_fifos_process_substitution_and_inherited_descriptors_are_read(self, shell, workers):
         shell.write("x", b"a b a")
         shell.sh("mkfifo fifo")
         assert shell.sh(f"cat x > fifo & mrcore wordcount -j {workers} fifo; wait").out == b"a\t2\nb\t1\n"
@@ -120,13 +120,13 @@ class TestInput:
             assert shell.sh(f"mrcore wordcount -j {workers} /dev/fd/{fd} {fd}<x").out == b"a\t2\nb\t1\n"
 
     @pytest.mark.parametrize("path", ["/dev/null", "/proc/version", "/proc/cpuinfo"])
-    def test_devices_and_files_that_are_made_up_as_they_are_read(self, shell, path):
+    def test_devices_and_virtual_files_are_read(self, shell, path):
         done = shell.run("wordcount", path)
         assert done.status == 0
         assert (done.out == b"") == (path == "/dev/null")
         assert shell.sh(f"mrcore wordcount < {path} | wc -l").out == b"%d\n" % done.out.count(b"\n")
 
-    def test_folders_globs_and_what_another_job_left(self, shell):
+    def test_folders_globs_and_the_output_of_another_job_are_read(self, shell):
         for name in ("d/a.txt", "d/e/b.txt", "d/c.log"):
             (shell.folder / name).parent.mkdir(parents=True, exist_ok=True)
             shell.write(name, name.encode())
@@ -138,7 +138,7 @@ class TestInput:
         assert shell.run("wordcount", "d").out == b"1\t3\nd/a.txt\t2\nd/c.log\t2\nd/e/b.txt\t2\n"
 
     @pytest.mark.slow
-    def test_ten_thousand_small_files(self, shell):
+    def test_ten_thousand_small_files_are_counted(self, shell):
         (shell.folder / "many").mkdir()
         for index in range(10_000):
             shell.write(f"many/{index}", b"w%d" % (index % 7))
@@ -158,13 +158,13 @@ class TestInput:
             (b"\xff", "\\xff"),
         ],
     )
-    def test_what_is_not_there(self, shell, path, said):
+    def test_a_missing_input_is_an_error_and_leaves_no_output(self, shell, path, said):
         shell.write("x", b"")
         assert shell.run("wordcount", "x", path).failed(3, said)
         assert shell.run("wordcount", "x", path, "-o", "out").failed(3, said)
         assert not (shell.folder / "out").exists()
 
-    def test_standard_input_that_is_closed_or_a_folder(self, shell):
+    def test_standard_input_that_is_closed_or_a_folder_is_an_error(self, shell):
         assert shell.sh("mrcore wordcount <&-").failed(3, "standard input: it is closed")
         # Python itself refuses to start with a folder: mrcore has to get it later.
         opened = "import os, sys; os.dup2(os.open('.', 0), 0); from mrcore.cli.main import main; sys.exit(main())"
@@ -176,7 +176,7 @@ class TestOutput:
     def parts(self, shell, name="out"):
         return sorted(path.name for path in (shell.folder / name).iterdir())
 
-    def test_a_folder_of_parts(self, shell, source, text):
+    def test_the_output_is_a_folder_of_parts(self, shell, source, text):
         done = shell.run("wordcount", source, "-o", "a/b/out/", "-R", "3", "-j", "2")
         assert (done.status, done.out, done.err) == (0, b"", b"")
         parts = [f"part-0000{number}" for number in range(3)]
@@ -201,7 +201,7 @@ class TestOutput:
         assert (shell.folder / "one").read_bytes().count(b"\n") == 1
         assert sorted(os.listdir(shell.folder)) == ["in.txt", "one"]
 
-    def test_an_existing_folder(self, shell, source):
+    def test_a_nonempty_output_folder_needs_overwrite(self, shell, source):
         (shell.folder / "out").mkdir()
         assert shell.run("wordcount", source, "-o", "out", "-R", "4").status == 0, "an empty one is taken"
         assert shell.run("wordcount", source, "-o", "out").failed(4, "output exists: out", "--overwrite")
@@ -210,12 +210,12 @@ class TestOutput:
         assert shell.run("wordcount", source, "-o", "out", "--single").failed(4, "is a directory")
 
     @pytest.mark.parametrize("out", ["in.txt", "in.txt/below", "/proc/out"])
-    def test_a_place_that_cannot_be_written(self, shell, source, out):
+    def test_an_unwritable_output_path_is_refused(self, shell, source, out):
         assert shell.run("wordcount", source, "-o", out).failed(4)
         assert shell.run("wordcount", source, "-o", out, "--single").failed(4)
         assert os.listdir(shell.folder) == ["in.txt"]
 
-    def test_a_temporary_folder_that_is_not_there(self, shell, source):
+    def test_a_missing_temporary_folder_is_refused(self, shell, source):
         assert shell.run("wordcount", source, "--tmp", "nowhere").failed(4, "nowhere: no such file", "--tmp")
 
     def test_temporary_files_go_where_they_are_told(self, shell, source, counted):
@@ -224,7 +224,7 @@ class TestOutput:
         assert shell.run("wordcount", source, "--tmp", "mine", "-j", "2").out == counted
         assert os.listdir(shell.folder / "mine") == []
 
-    def test_json_about_a_folder(self, shell, source, text):
+    def test_json_describes_the_output_folder(self, shell, source, text):
         done = shell.run("wordcount", "--json", "-o", b"o\xff", "-j", "2", "-R", "2", source)
         about = json.loads(done.out)
         job = {"verb": "wordcount", "tokenizer": "whitespace", "lower": False, "min_count": 1, "top": None}
@@ -235,7 +235,7 @@ class TestOutput:
         assert about["workers"] == 2
         assert set(about["seconds"]) == {"plan", "map", "reduce", "commit", "total"}
 
-    def test_json_with_the_result_inside(self, shell):
+    def test_json_can_contain_the_result(self, shell):
         shell.write("x", b"b a \xff b a\\")
         about = json.loads(shell.run("wordcount", "--json", "--top", "9", "x").out)
         assert about["result"] == [["b", 2], ["a", 1], ["a\\", 1], [{"base64": "/w=="}, 1]]

@@ -229,7 +229,7 @@ class TestPort:
             with connection.getresponse() as answer:
                 return answer.status, answer.read().decode()
 
-    def test_gives_metrics_only_for_their_own_token(self, port, tokens, tmp_path, capsys):
+    def test_metrics_require_their_own_token(self, port, tokens, tmp_path, capsys):
         assert main(["token", "show", "--metrics", "--token-file", str(tmp_path / "token")]) == 0
         token = capsys.readouterr().out.strip().encode()
         status, text = self.get(port, "/metrics?a=b", token)
@@ -239,13 +239,13 @@ class TestPort:
         make_file(bytes(tmp_path / "token"), replace=True)
         assert self.get(port, "/metrics", token)[0] == 401
 
-    def test_tells_everybody_whether_the_coordinator_works(self, port):
+    def test_the_port_tells_everybody_whether_the_coordinator_works(self, port):
         asked = [("/healthz", "GET"), ("/healthz", "HEAD"), ("/healthz", "DELETE"), ("/", "GET")]
         assert [self.get(port, path, method=method)[0] for path, method in asked] == [200, 200, 405, 404]
         port._coordinator.is_alive = False
         assert self.get(port, "/healthz")[0] == 503
 
-    def test_ends_strangers_who_say_too_much_or_nonsense(self, port):
+    def test_oversized_or_malformed_requests_are_disconnected(self, port):
         host, _, number = port.addresses[0].rpartition(":")
         for words, answer in [(b"GET /" + b"a" * 20_000, b""), (b"\x00 \xff\r\n\r\n", b"HTTP/1.1 400")]:
             with socket.create_connection((host, number)) as stranger, contextlib.suppress(ConnectionError):
@@ -254,7 +254,7 @@ class TestPort:
         with socket.create_connection((host, number)):  # who says nothing keeps out nobody
             assert self.get(port, "/healthz") == (200, "ok\n")
 
-    def test_of_the_command_speaks_tls_with_a_certificate(self, tokens, tmp_path, monkeypatch):
+    def test_the_port_uses_tls_when_given_a_certificate(self, tokens, tmp_path, monkeypatch):
         def serve(arguments, make):
             tls = ssl.create_default_context()
             tls.check_hostname = False
@@ -275,7 +275,7 @@ class TestPort:
             ("--metrics localhost --metrics-key a", "add --metrics-cert"),
         ],
     )
-    def test_that_cannot_be_is_refused_before_anything_begins(self, tokens, tmp_path, capsys, words, said):
+    def test_invalid_options_are_refused_before_startup(self, tokens, tmp_path, capsys, words, said):
         assert self.start(tmp_path, *words.split()) == 2
         assert said in capsys.readouterr().err and not (tmp_path / "state").exists()
 

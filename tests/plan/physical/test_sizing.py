@@ -249,13 +249,13 @@ def test_the_memory_of_a_function_can_only_be_limited_in_a_worker(source):
 
 
 class TestMemory:
-    def test_by_default_it_is_half_of_what_is_available(self, large):
+    def test_the_default_budget_is_half_of_the_available_memory(self, large):
         sizing = size(counts((large,)), ordered=True)
         assert sizing.memory == 16 * GIB
         assert sizing.share == (16 * GIB - 512) // 4
 
     @pytest.mark.parametrize("workers", [0, 1, 2, 7])
-    def test_it_is_shared_equally(self, large, workers):
+    def test_memory_is_shared_equally(self, large, workers):
         sizing = size(counts((large,)), Options(workers, memory=70 * MIB), ordered=True)
         assert sizing.share * max(1, workers) <= sizing.memory - 512 < (sizing.share + 1) * max(1, workers)
 
@@ -288,7 +288,7 @@ class TestMemory:
             lambda paths: of_lines(paths[0]).plan,
         ],
     )
-    def test_the_least_is_exact(self, large, job, workers, parts, ordered):
+    def test_the_minimum_budget_is_exact(self, large, job, workers, parts, ordered):
         graph = graph_for(job((large,)), ordered=ordered, parts=parts)
         options = Options(workers, memory=40 * GIB)
         least = size_graph(graph, options).memory_least
@@ -298,7 +298,7 @@ class TestMemory:
         with pytest.raises(BudgetError, match=f"give it {config.show_size(least)} or more"):
             size_graph(graph, options._replace(memory=least - 1))
 
-    def test_the_least_grows_with_what_must_be_held(self, source, large, tmp_path):
+    def test_the_minimum_budget_grows_with_what_must_be_held(self, source, large, tmp_path):
         def least(job, **how):
             return size(job, Options(0, memory=GIB), **how).memory_least
 

@@ -61,7 +61,7 @@ def publish(sink, tmp):
 
 @pytest.mark.filterwarnings("ignore::ResourceWarning")
 class TestDirectory:
-    def test_it_holds_parts_manifest_and_marker(self, out, tmp):
+    def test_the_folder_holds_parts_manifest_and_marker(self, out, tmp):
         assert publish(DirectorySink(out), tmp) == (out + b"/part-00000", out + b"/part-00001")
         found = tree(out)
         manifest = json.loads(found.pop(b"_manifest.json"))
@@ -91,14 +91,14 @@ class TestDirectory:
         publish(DirectorySink(out), tmp)
 
     @pytest.mark.parametrize("name", [b"file", b"_SUCCESS", b".hidden"])
-    def test_one_with_anything_in_it_is_refused_and_kept(self, out, tmp, name):
+    def test_a_nonempty_folder_is_refused_and_kept(self, out, tmp, name):
         os.mkdir(out)
         open(os.path.join(out, name), "wb").close()
         with pytest.raises(OutputExistsError, match=r"output exists: .*out: choose another directory.*--overwrite"):
             DirectorySink(out).open(tmp)
         assert tree(out) == {name: b""}
 
-    def test_an_unfinished_one_is_called_that(self, out, tmp):
+    def test_an_unfinished_output_is_reported_as_unfinished(self, out, tmp):
         os.makedirs(out + b"/_work")
         with pytest.raises(OutputExistsError, match="unfinished"):
             DirectorySink(out).open(tmp)
@@ -119,7 +119,7 @@ class TestDirectory:
         assert set(found) == {b"part-00000", b"part-00001", b"_SUCCESS", b"_manifest.json", b"part-x", b"theirs"}
         assert (found[b"part-00000"], found[b"theirs"], found[b"part-x"]) == (LINES[0], b"old", b"old")
 
-    def test_until_it_commits_the_old_result_stands(self, out, tmp):
+    def test_the_old_result_stays_until_the_commit(self, out, tmp):
         publish(DirectorySink(out), tmp)
         before = tree(out)
         sink = DirectorySink(out, overwrite=True)
@@ -175,7 +175,7 @@ class TestDirectory:
             first.commit({})
         assert b"_SUCCESS" in tree(out)
 
-    def test_work_that_is_no_directory(self, out, tmp):
+    def test_a_work_path_that_is_not_a_directory_is_refused(self, out, tmp):
         os.mkdir(out)
         open(out + b"/_work", "wb").close()
         with pytest.raises(OutputExistsError, match="not a directory"):
@@ -189,7 +189,7 @@ class TestDirectory:
             (b"dangling", "cannot write"),
         ],
     )
-    def test_a_place_that_cannot_be_a_folder(self, tmp_path, tmp, name, said):
+    def test_a_path_that_cannot_be_a_folder_is_refused(self, tmp_path, tmp, name, said):
         (tmp_path / "file").write_bytes(b"kept")
         (tmp_path / "dangling").symlink_to("nowhere")
         name = os.path.join(os.fsencode(tmp_path), name)
@@ -197,7 +197,7 @@ class TestDirectory:
             DirectorySink(name).open(tmp)
         assert (tmp_path / "file").read_bytes() == b"kept"
 
-    def test_a_current_directory_that_is_gone(self, tmp_path, tmp, monkeypatch):
+    def test_a_deleted_current_directory_is_an_error(self, tmp_path, tmp, monkeypatch):
         (tmp_path / "gone").mkdir()
         monkeypatch.chdir(tmp_path / "gone")
         os.rmdir(tmp_path / "gone")
@@ -207,7 +207,7 @@ class TestDirectory:
 
 @pytest.mark.filterwarnings("ignore::ResourceWarning")
 class TestFile:
-    def test_it_appears_when_it_is_complete(self, out, tmp):
+    def test_the_file_appears_when_it_is_complete(self, out, tmp):
         sink = FileSink(out)
         with fill(sink, tmp):
             assert not os.path.exists(out)
@@ -215,14 +215,14 @@ class TestFile:
         assert tree(os.path.dirname(out)) == {b"out": b"".join(LINES)}
         assert os.stat(out).st_mode & 0o777 == 0o666 & ~_umask()
 
-    def test_what_is_there_is_refused_and_kept(self, out, tmp):
+    def test_an_existing_file_is_refused_and_kept(self, out, tmp):
         with open(out, "wb") as file:
             file.write(b"old")
         with pytest.raises(OutputExistsError, match=r"output exists: .*out: .*--overwrite"):
             FileSink(out).open(tmp)
         assert tree(os.path.dirname(out)) == {b"out": b"old"}
 
-    def test_overwriting_replaces_it_at_the_end(self, out, tmp):
+    def test_overwriting_replaces_the_file_at_the_end(self, out, tmp):
         with open(out, "wb") as file:
             file.write(b"old")
         sink = FileSink(out, overwrite=True)
@@ -284,7 +284,7 @@ class TestFile:
         publish(FileSink(out), tmp)
         assert tree(os.path.dirname(out)) == {b"out": b"".join(LINES)}
 
-    def test_another_jobs_is_left_alone(self, out, tmp):
+    def test_the_file_of_another_job_is_left_alone(self, out, tmp):
         with open(os.path.join(os.path.dirname(out), b".out.mrcore"), "wb") as theirs:
             fcntl.flock(theirs, fcntl.LOCK_EX)
             with pytest.raises(OutputExistsError, match="another job is writing there"):

@@ -51,7 +51,7 @@ def ended(count=1, **about):
 
 
 class TestARecord:
-    def test_has_what_was_known_when_it_began(self, state):
+    def test_a_record_has_what_was_known_when_it_began(self, state):
         before = time.time()
         record = begin(verb="run", argv=["mrcore", "run"], output=b"/out\xff", name="a\udcffb", big=1 << 90)
         (about,) = read(record, "job.json")
@@ -71,7 +71,7 @@ class TestARecord:
         assert record.folder == os.fsencode(state / record.id)
         record.end("succeeded")
 
-    def test_is_its_owners_alone(self, state):
+    def test_a_record_is_private_to_its_owner(self, state):
         record = begin()
         record.log_event("x")
         record.end("failed", "why")
@@ -79,18 +79,18 @@ class TestARecord:
             assert stat.S_IMODE(os.stat(folder).st_mode) == 0o700
             assert {stat.S_IMODE(os.stat(os.path.join(folder, name)).st_mode) for name in files} <= {0o600}
 
-    def test_sorts_by_time_and_none_has_the_name_of_another(self):
+    def test_record_ids_are_unique_and_sort_by_time(self):
         names = ended(30)
         assert names == sorted(set(names))
         assert record_ids(jobs_folder()) == names
 
-    def test_holds_its_lock_until_it_ends(self):
+    def test_a_record_holds_its_lock_until_it_ends(self):
         record = begin()
         assert is_locked(record.folder)
         record.end("succeeded")
         assert not is_locked(record.folder)
 
-    def test_lets_its_lock_go_though_a_forked_child_lives(self):
+    def test_a_record_releases_its_lock_though_a_forked_child_lives(self):
         record = begin()
         ask, tell = os.pipe()
         child = os.fork()
@@ -105,7 +105,7 @@ class TestARecord:
         os.waitpid(child, 0)
         assert not locked
 
-    def test_does_not_keep_its_lock_in_programs_that_its_process_starts(self):
+    def test_started_programs_do_not_inherit_the_lock(self):
         script = """if True:
             from subprocess import DEVNULL, Popen
             from mrcore.storage.job_history.history import JobRecord
@@ -120,7 +120,7 @@ class TestARecord:
 
 
 class TestEvents:
-    def test_have_the_time_since_the_job_began(self):
+    def test_events_have_the_time_since_the_job_began(self):
         record = begin()
         record.log_event("phase", name="map", step=0, stage=0, tasks=2)
         record.log_event("end", attempt="p0.0.0.0", event="no clash", self=1)
@@ -130,7 +130,7 @@ class TestEvents:
         assert first == {"event": "phase", "name": "map", "step": 0, "stage": 0, "tasks": 2}
         assert second["attempt"] == "p0.0.0.0"
 
-    def test_wait_for_half_a_second_or_64_kib(self, monkeypatch):
+    def test_events_wait_for_half_a_second_or_64_kib(self, monkeypatch):
         record = begin()
         now = time.monotonic_ns()
         monkeypatch.setattr(history.time, "monotonic_ns", lambda: now)
@@ -148,7 +148,7 @@ class TestEvents:
         assert [event["event"] for event in read(record, "events.jsonl")] == ["a", "b", "c", "d"]
         record.end("succeeded")
 
-    def test_past_the_limit_are_left_out_and_that_is_said_once(self, monkeypatch):
+    def test_events_past_the_limit_are_dropped_with_one_notice(self, monkeypatch):
         monkeypatch.setattr(history.JobRecord, "events_bytes_max", 1000)
         record = begin()
         for number in range(200):
@@ -160,7 +160,7 @@ class TestEvents:
         assert bytes_of(record.folder) < 2500
 
     @each("value", ["a\udcff\n", b"\xff", 1 << 80, [b"\0", {"\udc80": (1, None)}], {1, 2}, 1.5])
-    def test_of_odd_values_are_one_line_of_json(self, value):
+    def test_an_event_with_odd_values_is_one_line_of_json(self, value):
         record = begin()
         record.log_event("odd", value=value)
         record.log_event("next")
@@ -169,7 +169,7 @@ class TestEvents:
 
 
 class TestStatus:
-    def test_is_written_once_a_second_at_most(self, monkeypatch):
+    def test_the_status_is_written_once_a_second_at_most(self, monkeypatch):
         record = begin()
         now = time.monotonic_ns()
         monkeypatch.setattr(history.time, "monotonic_ns", lambda: now)
@@ -186,7 +186,7 @@ class TestStatus:
         assert (status["read"], status["memory"], "outcome" in status) == (2, 5, False)
         record.end("succeeded")
 
-    def test_counts_committed_tasks_of_each_phase(self):
+    def test_the_status_counts_committed_tasks_of_each_phase(self):
         record = begin()
         record.log_event("phase", name="map", step="p0", stage=0, tasks=3)
         record.log_event("phase", name="reduce", step=0, stage=1, tasks=1)
@@ -204,7 +204,7 @@ class TestStatus:
         assert status["tasks"] == {"map": [2, 5], "reduce": [1, 1]}
         assert (status["outcome"], status["error"], status["counters"]) == ("failed", "no more", {"words": 3})
 
-    def test_ends_once(self):
+    def test_a_record_ends_only_once(self):
         record = begin()
         record.end("cancelled", "by hand")
         record.end("succeeded")
@@ -235,22 +235,22 @@ def test_creating_the_cancel_file_requests_cancellation():
 
 
 class TestNoPlaceForARecord:
-    def test_a_file_in_the_way(self, tmp_path):
+    def test_a_file_in_the_way_disables_recording(self, tmp_path):
         (tmp_path / "state").write_bytes(b"")
         assert JobRecord.begin({}) is None
 
-    def test_a_folder_that_may_not_be_written(self, tmp_path, monkeypatch):
+    def test_a_read_only_folder_disables_recording(self, tmp_path, monkeypatch):
         monkeypatch.setenv("XDG_STATE_HOME", "/proc/self")
         assert JobRecord.begin({}) is None
 
-    def test_no_home(self, monkeypatch):
+    def test_a_missing_home_disables_recording(self, monkeypatch):
         monkeypatch.setenv("XDG_STATE_HOME", "relative/paths/count/as/none")
         monkeypatch.setenv("HOME", "")
         assert JobRecord.begin({}) is None
         monkeypatch.setenv("HOME", "/proc/none")
         assert JobRecord.begin({}) is None
 
-    def test_without_the_variable_it_is_in_the_home(self, tmp_path, monkeypatch):
+    def test_the_history_defaults_to_the_home_folder(self, tmp_path, monkeypatch):
         monkeypatch.delenv("XDG_STATE_HOME")
         monkeypatch.setenv("HOME", str(tmp_path))
         assert jobs_folder() == os.fsencode(tmp_path / ".local/state/mrcore/jobs")
@@ -299,7 +299,7 @@ class TestNoPlaceForARecord:
             assert len(file.read()) == 5, "behind a torn line nothing more"
         assert read(record, "status.json")[0]["history_error"] == "no space left on device"
 
-    def test_a_folder_that_is_removed_meanwhile(self):
+    def test_removing_the_folder_does_not_fail_the_job(self):
         record = begin()
         shutil.rmtree(record.folder)
         record.log_event("a")
@@ -310,12 +310,12 @@ class TestNoPlaceForARecord:
 
 
 class TestPruning:
-    def test_removes_the_oldest_that_are_too_many(self):
+    def test_pruning_removes_the_oldest_records_over_the_count_limit(self):
         names = ended(6)
         prune(jobs_folder(), jobs_max=4)
         assert record_ids(jobs_folder()) == names[2:]
 
-    def test_removes_the_oldest_that_are_too_large_together(self):
+    def test_pruning_removes_the_oldest_records_over_the_size_limit(self):
         names = ended(4, padding="x" * 10_000)
         size = bytes_of(os.path.join(jobs_folder(), names[0].encode()))
         prune(jobs_folder(), bytes_max=2 * size + size // 2)
@@ -323,7 +323,7 @@ class TestPruning:
         prune(jobs_folder(), bytes_max=0)
         assert record_ids(jobs_folder()) == []
 
-    def test_leaves_living_jobs_alone(self):
+    def test_pruning_leaves_living_jobs_alone(self):
         first = begin()
         names = ended(3)
         last = begin()
@@ -333,12 +333,12 @@ class TestPruning:
         first.end("succeeded")
         last.end("succeeded")
 
-    def test_is_done_when_a_job_begins(self, monkeypatch):
+    def test_pruning_is_done_when_a_job_begins(self, monkeypatch):
         monkeypatch.setattr(history_files.prune, "__defaults__", (3, 1 << 30))
         names = [name for _ in range(6) for name in ended()]
         assert record_ids(jobs_folder()) == names[2:], "three, and the one that began"
 
-    def test_measures_once_a_minute(self, state, monkeypatch):
+    def test_pruning_measures_once_a_minute(self, state, monkeypatch):
         names = ended(2)
         monkeypatch.setattr(history_files, "BYTES_MAX", 0)
         prune_at_job_start(jobs_folder())
@@ -350,7 +350,7 @@ class TestPruning:
             prune_at_job_start(jobs_folder())
             assert record_ids(jobs_folder()) == []
 
-    def test_follows_no_link(self, state, tmp_path):
+    def test_pruning_follows_no_link(self, state, tmp_path):
         outside = tmp_path / "outside"
         outside.mkdir()
         (outside / "dear").write_bytes(b"dear")
@@ -368,7 +368,7 @@ class TestPruning:
         assert not (state / name).exists()
         assert (outside / "dear").read_bytes() == b"dear"
 
-    def test_touches_nothing_that_is_no_record(self, state):
+    def test_pruning_touches_only_records(self, state):
         ended()
         os.mkdir(os.fsencode(state) + b"/\xff\n")
         (state / "20200101-000000-00000x").mkdir()
@@ -376,7 +376,7 @@ class TestPruning:
         prune(jobs_folder(), jobs_max=0)
         assert sorted(os.listdir(os.fsencode(state))) == [b".pruned", b"20200101-000000-00000x", b"notes", b"\xff\n"]
 
-    def test_sweeps_what_a_crash_left_half_made_or_half_removed(self, state):
+    def test_pruning_sweeps_what_a_crash_left_half_made_or_half_removed(self, state):
         ended()
         for name in (".20200101-000000-000000", ".20200101-000000-000001"):
             (state / name / "logs").mkdir(parents=True)
@@ -384,7 +384,7 @@ class TestPruning:
         prune(jobs_folder())
         assert [name for name in os.listdir(state) if name.startswith(".2")] == [".20200101-000000-000001"]
 
-    def test_of_many_at_once_does_no_harm(self):
+    def test_concurrent_pruning_does_no_harm(self):
         names = ended(40)
         script = "from mrcore.storage.job_history.history_files import *; prune(jobs_folder(), jobs_max=10)"
         several = [subprocess.Popen([sys.executable, "-P", "-c", script]) for _ in range(4)]

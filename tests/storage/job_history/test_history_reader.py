@@ -183,12 +183,12 @@ class TestFinding:
         first.end("failed")
         second.end("failed")
 
-    def test_where_no_job_ran(self, state):
+    def test_an_empty_history_is_reported(self, state):
         assert list_jobs() == []
         with pytest.raises(UsageError, match=r"the history in .*/mrcore/jobs is empty"):
             find_job("last")
 
-    def test_where_there_is_no_folder_but_a_file(self, state):
+    def test_a_file_in_place_of_the_history_folder_is_an_error(self, state):
         state.parent.mkdir(parents=True)
         state.write_bytes(b"")
         with pytest.raises(InputError, match="not a directory"):
