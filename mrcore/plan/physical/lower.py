@@ -207,7 +207,10 @@ class _Lowering:
         return StageGraph(tuple(self._stages), tuple(self._ends), verify)
 
     def _lower(self, node: Node, inputs: list[Stage]) -> Stage:
-        """Returns the open stage of a node, given those of its inputs."""
+        """Lowers one node, given the stages of its inputs.
+
+        Returns an open stage, which its consumer may still extend.
+        """
         if (source := scan_of(node)) is not None:
             return Stage((source,))
         if isinstance(node, nodes.Cached):
@@ -280,10 +283,10 @@ class _Lowering:
         return are_whole_rows and all(map(_never_falls_back, stage.sources))
 
     def _input(self, node: Node, consumer: Node) -> Stage:
-        """Returns the open stage from which ``consumer`` reads ``node``.
+        """Returns the open (still extensible) stage from which ``consumer`` reads ``node``.
 
-        If the node is a shared fused stage, each consumer that can be fused with it gets its own copy. The other
-        consumers share its materialized output.
+        A fused stage, which runs entirely in native code, may have several consumers. Each consumer that can be fused
+        with it gets its own copy. The others share its materialized output.
         """
         if self._consumers[node.digest] == 1:
             return self._open.pop(node.digest)  # so that a long chain does not retain all of its prefixes
@@ -359,16 +362,17 @@ class _Lowering:
         partition_by: tuple[str, ...] = (),
         limit: int | None = None,
     ) -> Stage:
-        """Closes a stage so that it writes ``columns`` to column files, and returns an open stage that scans them."""
+        """Finishes a stage so that it writes ``columns`` to column files, and returns a new stage that scans them."""
         columns = tuple([Column(column.name, column.type) for column in columns])  # drop details of the input format
         emit = Lines("rows", columns=columns, limit=limit, partition_by=partition_by)
         self._close(stage, emit, ordered=ordered, kept=kept, cell=cell)
         return Stage((Source(MaterializedRows(len(self._stages) - 1, ColumnFiles(), columns)),))
 
     def _close_fused(self, stage: Stage, *, ordered: bool, kept: bool = False, cell: Cell | None = None) -> Stage:
-        """Closes a stage if it is fused, and returns an open stage to which operators can be added.
+        """Returns a stage to which operators can be appended: ``stage`` itself, unless it is fused (entirely native).
 
-        The fused stage writes column files if they can hold its groups, and lines otherwise.
+        A fused stage is added to the graph, and a new stage that scans its output is returned. That output is column
+        files if they can hold its groups, and lines otherwise.
         """
         if not _is_fused(stage):
             return stage
@@ -463,8 +467,9 @@ class _Lowering:
     def _keyed(self, node: nodes.Keyed, inputs: list[Stage]) -> Stage:
         """Lowers ``process()`` or a join by time to a keyed stage.
 
-        Where possible, the tasks that scan an input also run its final steps. If those steps start with the clock, the
-        tasks see the last event themselves, so the node's extra inputs are not needed.
+        Where possible, the tasks that scan an input also run its final steps. The node may have extra inputs that
+        supply the time of the last event. These are omitted if the tasks assign the event times, and so see that event
+        themselves.
         """
         from mrcore.stages.keyed.plan import KeyedByTime, SerialKeyedByTime
 
@@ -558,7 +563,10 @@ class _Lowering:
         return self._close(stage, ordered=ordered)
 
     def _task_function(self, node: Node, function: PythonFunction, stage: Stage, *, ordered: bool) -> Stage:
-        """Adds a function that may see its whole task; see :mod:`mrcore.plan.physical.task_functions`."""
+        """Appends a user function that may see all elements of its task, as in ``map_partitions``.
+
+        Starts a new stage first if necessary; see :mod:`mrcore.plan.physical.task_functions`.
+        """
         from mrcore.plan.physical.task_functions import has_chosen_partitions, needs_own_stage
 
         if needs_own_stage(function, stage, ordered=ordered):
@@ -569,7 +577,10 @@ class _Lowering:
         return stage
 
     def _before_key(self, columns: Columns, stage: Stage) -> Stage:
-        """Returns the input of a sort or join. Rows from a shuffle are materialized, so that the kernels key them."""
+        """Returns the input stage of a sort or join.
+
+        Rows from an earlier shuffle are first written to column files, so that native code can compute their keys.
+        """
         is_scan = stage.exchange is None and not isinstance(stage.sources[0].read, Output)
         if not _is_fused(stage) and not is_scan and columns and can_materialize(columns):
             return self._close_as_rows(stage, columns)
@@ -704,6 +715,7 @@ def _encoded(stage: Stage, lines: Lines) -> Stage:
 
 
 def _reducer_of(node: nodes.Group | nodes.Repartition) -> StageKind | GroupPairs:
+    """Returns the reducer for a grouping or repartitioning: a native count or index, or else ``GroupPairs``."""
     # choose_tiers() has already replaced the counts and indexes that the kernels cannot compute.
     if isinstance(node, nodes.Group) and isinstance(node.aggregate, nodes.Counting):
         from mrcore.stages.text.plan import Count
@@ -817,9 +829,9 @@ def _has_times(stage: Stage) -> bool:
 
 
 def _with_native_times(stage: Stage, columns: Columns) -> Stage:
-    """Returns a fused stage that outputs ``columns`` if ``stage`` is native scans with event-time steps.
+    """Returns an entirely native equivalent of a stage that scans rows and runs event-time steps on them.
 
-    Otherwise returns ``stage`` itself.
+    The new stage outputs ``columns``. Returns ``stage`` itself if it does anything else, or if a step needs Python.
     """
     if stage != Stage(stage.sources) or not _has_times(stage):
         return stage

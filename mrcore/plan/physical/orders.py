@@ -93,7 +93,7 @@ def _input_layout(node: Node, output_layout: _Layout | None) -> _Layout | None:
 
 
 def below_clocks(nodes: list[Node]) -> set[bytes]:
-    """Returns the digests of the nodes below a clock that tracks event time per file.
+    """Returns the digests of the nodes upstream of a ``with_time()`` step that tracks event time per file.
 
     Each consumer of such a node must read the files again, because materialized rows lose their file boundaries.
     """
