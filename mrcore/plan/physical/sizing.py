@@ -4,9 +4,9 @@ Everything that determines the bytes of the result, namely the number of part fi
 only on the inputs and the plan. Workers and memory depend on the machine and the user's options. The number of tasks
 depends on the workers, except where it would affect the result (:mod:`mrcore.stages.operators.task_bounds`).
 
-The memory budget is divided before the job starts. The coordinator's list of inputs is subtracted first. Each worker
-gets an equal share of the rest, and runs one task at a time within it. A job that cannot run in these shares is
-rejected here, with an error that names the smallest sufficient budget.
+The memory budget is divided before the job starts. The driver's list of inputs is subtracted first. Each worker gets an
+equal share of the rest, and runs one task at a time within it. A job that cannot run in these shares is rejected here,
+with an error that names the smallest sufficient budget.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ if TYPE_CHECKING:
 LEGACY = 0  # the slot count in the identity of a job started by mrcore 0.9.0 or older
 CLUSTER_SLOTS = 8  # assumed for a cluster that has not been queried, or has no worker yet
 
-INPUT_BYTES = 512  # held by the coordinator for each input, roughly: path, spans, specs
+INPUT_BYTES = 512  # held by the driver for each input, roughly: path, spans, specs
 ITEM_BYTES = 64  # the assumed size of an in-memory object, when deciding whether a job is small
 FILE_BYTES = 12 << 10  # overhead of an intermediate file: head, trailer, rounding up
 SEGMENT_BYTES = 64  # a run's entry for one partition
@@ -229,14 +229,14 @@ def check_graph(graph: StageGraph) -> None:
 def size_reduce(
     graph: StageGraph, options: Options, sizing: Sizing, index: int, partitions: int, read_bytes: int
 ) -> Sizing:
-    """Returns the sizing for the reduce half of a native stage, once the size of its stream is known.
+    """Returns the sizing for the reduce tasks of a native stage that read a pipe, whose size is now known.
 
-    The map tasks ran in this process. If the stream was long, the reduce tasks get workers, and these share the memory.
+    The map tasks ran in this process. If the input was large, the reduce tasks get workers, and these share the memory.
 
     Args:
         index: the index of the stage.
         partitions: the number of partitions that the map task chose.
-        read_bytes: the size of the stream.
+        read_bytes: the number of bytes read from the pipe.
     """
     if graph.stages[index].exchange == Exchange("range"):
         new_partitions = {

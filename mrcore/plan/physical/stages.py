@@ -335,7 +335,7 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
 
     @functools.cached_property
     def _files(self) -> list[list[Lines]]:
-        """The result of :meth:`files_of` for every stage."""
+        """For every stage, the file outputs whose part files correspond to that stage's partitions."""
         outputs: list[list[Lines]] = [[] for _ in self.stages]
         for index in range(len(self.stages) - 1, -1, -1):
             stage = self.stages[index]

@@ -55,4 +55,5 @@ def has_chosen_partitions(node: nodes.Node) -> bool:
 
 
 def _is_class_with_state(operator: Operator) -> bool:
+    """Whether an operator is the map function of a job class that may keep state for the duration of a task."""
     return isinstance(operator, PythonFunction) and operator.kind in ("map_record", "batches") and sees_task(operator)

@@ -96,7 +96,8 @@ def _is_native(node: Where | Select) -> bool:
 def _is_broadcast(join: Join, max_bytes: int) -> bool:
     """Whether a join should broadcast its right input, given the size limit at its position.
 
-    A broadcast keeps the order of the left input, so a join that must have that order may use it before any step.
+    A broadcast keeps the order of the left input. A join that must have that order therefore ignores ``max_bytes``,
+    which depends on the steps after the join.
     """
     if join.maintain_order == "right":
         return False
