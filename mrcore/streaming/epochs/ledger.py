@@ -199,7 +199,7 @@ class Ledger:
 
     @property
     def cuts(self) -> dict[str, PartitionCut]:
-        """How far each partition had been read at the last cut; those that have finished may be missing."""
+        """How far each partition had been read at the end of the last epoch. Finished ones may be missing."""
         return self._partitions.cuts
 
     @property
@@ -210,12 +210,12 @@ class Ledger:
 
     @property
     def future(self) -> tuple[FutureRows, ...]:
-        """The future-dated rows up to the last cut."""
+        """The rows dated too far ahead of the wall clock to move the watermark, as of the last epoch's end."""
         return tuple(self._partitions.future)
 
     @property
     def watermark(self) -> int:
-        """The watermark of all partitions, at the last cut."""
+        """The combined watermark of all partitions at the end of the last epoch."""
         return self._partitions.watermark
 
     @property
@@ -230,7 +230,7 @@ class Ledger:
 
     @property
     def is_queued(self) -> bool:
-        """Whether an epoch is staged, and waits for the one in flight."""
+        """Whether an epoch's output is staged, and waits for the previous epoch to be published."""
         return self._in_flight is not None and bool(self._in_flight.staged)
 
     @property
@@ -415,7 +415,7 @@ class Ledger:
 
     @property
     def _is_full(self) -> bool:
-        """Whether a worker is about to spill rows that a cut would release."""
+        """Whether a worker is about to spill buffered rows that ending the epoch would release."""
         return any(report.is_full for report in self._reports.values()) and self._partitions.ahead(0) >= self._due
 
     @property
@@ -428,7 +428,7 @@ class Ledger:
         return self._needs_rebalance or (is_old and not self._sealing.is_busy)
 
     def _can_close(self, now_us: int) -> bool:
-        """Whether windows would close if the epoch were cut now."""
+        """Whether windows would close if the epoch ended now."""
         due = self._due
         reports = self._reports.values()
         if due == TIME_MAX or (self._input_waits and now_us - self._cut_us < self._options.epoch_us):

@@ -142,7 +142,8 @@ class Partitions:
         greatest = TIME_MIN
         ahead = TIME_MIN
         previous = self.cuts.get(name)
-        # Otherwise it adds no information, and may already have been forgotten.
+        # Keep a rediscovered partition's old watermark only if it is ahead of the stream's. A lower one adds no
+        # information, and may already have been forgotten.
         if previous is not None and previous.watermark > watermark:
             watermark = previous.watermark
             (greatest, ahead, _) = previous.times
@@ -162,7 +163,7 @@ class Partitions:
         self._take(cuts)
         self._note_future(cuts)
         for name in self._unassigned if holds_found else ():
-            # Otherwise it might block the watermark forever.
+            # A partition that is not ahead of the stream might block the watermark forever.
             if name in self.cuts and self.cuts[name].watermark > self.watermark:
                 self._marks.put(name, "waiting", self.cuts[name].watermark)
         if not self._waits_for_idle:
@@ -175,7 +176,11 @@ class Partitions:
         self._marks.resume(record.watermark)
 
     def _note_future(self, cuts: Iterable[PartitionCut]) -> None:
-        """Records future-dated rows, extending their file's last run if one horizon is valid for both runs."""
+        """Records the runs of rows that were dated too far ahead of the wall clock to move the watermark.
+
+        A run's ``horizon`` is a time that separates its rows from the normal rows read with them. A run is merged with
+        its file's previous run if a single horizon works for both.
+        """
         for run in [future_rows for cut in cuts for future_rows in cut.future]:
             index = next(
                 (index for index in reversed(range(len(self.future))) if self.future[index].file == run.file), None
@@ -213,7 +218,10 @@ class Partitions:
         return tuple([self._floored(cut) if cut.state == "idle" else cut for cut in self.cuts.values()])
 
     def _floored(self, cut: PartitionCut) -> PartitionCut:
-        """Returns an idle partition's record with its floor and watermark raised to the combined watermark."""
+        """Returns an idle partition's record with its watermark raised to at least the stream's.
+
+        The stream's watermark also becomes the lower bound (floor) of the partition's event-time clock.
+        """
         greatest, ahead, _ = cut.times
         watermark = max(cut.watermark, self.watermark)
         return msgspec.structs.replace(cut, times=(greatest, ahead, self.watermark), watermark=watermark)

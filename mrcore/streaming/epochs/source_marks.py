@@ -56,6 +56,7 @@ class SourceWatermarks:
         return self._marks_of(partition).state(partition)
 
     def put(self, partition: str, state: str, watermark: int, filtered: int = TIME_MIN) -> None:
+        """Records a partition's state and watermark, and notes the time if its source has advanced."""
         marks = self._marks_of(partition)
         before = marks.latest
         marks.put(partition, state, watermark, filtered)
