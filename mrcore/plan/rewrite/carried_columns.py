@@ -122,7 +122,10 @@ def _column_uses(nodes: list[Node], inspected_by_sink: Iterable[str]) -> dict[st
 
 
 def _carry_through(node: Node, inputs: list[Carried]) -> Carried:
-    """Returns the node rewritten to carry its inputs' stored columns, or unchanged if it cannot carry them."""
+    """Returns the node rewritten to pass on the columns that its inputs carry exactly as stored in the files.
+
+    A node that cannot pass them on is returned unchanged, with no stored columns.
+    """
     if not any(rows.stored for rows in inputs):
         return Carried(node, {})
     if isinstance(node, Join):
@@ -144,7 +147,7 @@ def _carry_through(node: Node, inputs: list[Carried]) -> Carried:
 
 
 def _carry_through_select(node: Select, rows: Carried) -> Carried:
-    """Returns a projection that keeps the stored form of the columns that it copies."""
+    """Returns a projection that also keeps the stored form (as in the input files) of the columns that it copies."""
     expressions = dict(node.columns)
     stored = {name: column for name, column in rows.stored.items() if node.keeps and name not in expressions}
     for name, expression in expressions.items():
@@ -157,7 +160,7 @@ def _carry_through_select(node: Select, rows: Carried) -> Carried:
 
 
 def _carry_through_join(node: Join, left: Carried, right: Carried) -> Carried:
-    """Returns a join that carries the stored columns of both sides, under their output names."""
+    """Returns a join that passes on both sides' stored columns (as in the input files), under their output names."""
     if node.how in ("semi", "anti"):
         return left._replace(node=node.with_inputs((left.node, node.right)))
     stored = dict(left.stored)
@@ -175,7 +178,7 @@ def _carry_through_join(node: Join, left: Carried, right: Carried) -> Carried:
 
 
 def _carry_through_window(node: Over, inputs: list[Carried]) -> Carried:
-    """Returns a window step, or its join, that also outputs the stored form of the columns that it keeps."""
+    """Returns a window step, or its join, that also outputs its kept columns exactly as the input files store them."""
     step = node.step
     stored = {name: column for name, column in inputs[0].stored.items() if name in step.kept}
     kept_names = tuple(dict.fromkeys([*step.kept, *[column.name for column in stored.values() if column.name]]))
@@ -191,7 +194,7 @@ def _carry_through_window(node: Over, inputs: list[Carried]) -> Carried:
 
 
 def _carry_through_union(node: Union, branches: list[Carried]) -> Carried:
-    """Returns a union that carries stored columns, provided that all branches carry the same ones."""
+    """Returns a union that passes on stored columns (as in the input files), if all branches carry the same ones."""
     stored = [{name: (column.name, column.arrow) for name, column in rows.stored.items()} for rows in branches]
     if all(branch_stored == stored[0] for branch_stored in stored):
         union = union_of([rows.node for rows in branches])

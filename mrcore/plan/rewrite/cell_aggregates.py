@@ -111,7 +111,7 @@ def without_flags(expression: Expression, flags: Mapping[str, str]) -> Expressio
 
 
 def aggregate_cells(groups: GroupBy, types: Mapping[str, str], flags: Mapping[str, str]) -> Node:
-    """Rewrites an aggregation of cell columns as: encode to ints and bytes, aggregate, decode.
+    """Rewrites an aggregation of cells (encoded nested or wide values): convert to ints or bytes, aggregate, decode.
 
     Args:
         flags: the result of :func:`null_flags`. These lists are collected with their nulls, and their flag lists are
@@ -185,6 +185,9 @@ def _nested_member(name: str, kind: str, null_flag: str | None) -> Expression:
 
 
 def _total(sums: list[Col], kind: str) -> Expression:
-    """Returns the expression that reassembles a wide number from its limb sums, given most significant first."""
+    """Returns the expression that reassembles a wide number from the sums of its limbs (26-bit parts).
+
+    ``sums`` lists the most significant limb first.
+    """
     high = Call("cells.of_limbs", (*sums[:3], Lit(wide_cell_type("uint64"))))
     return Call("cells.of_limbs", (high, *sums[3:], Lit(kind)))

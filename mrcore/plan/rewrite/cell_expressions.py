@@ -57,7 +57,7 @@ def on_cells(expression: Expression, types: Mapping[str, str], *, makes_cells: b
 
 
 def as_objects(name: str, kind: str) -> Expression:
-    """Returns the expression that converts a cell column back to its original type, held as Python objects."""
+    """Returns the expression that decodes a column of cells (encoded nested or wide values) to Python objects."""
     if kind == JSON_TEXT:  # the kernels already represent all JSON in this form
         return Call(ON_CELLS, (Col(name), Lit("json")))
     return Call("cells.objects", (Col(name), Lit(logical_type(kind))))
@@ -84,7 +84,7 @@ def with_columns_replaced(expression: Expression, replacements: Mapping[str, Exp
 
 
 def _cells_in(expression: Expression, types: Mapping[str, str]) -> dict[str, str]:
-    """Returns the cell columns that an expression reads, with their types."""
+    """Returns the types, by name, of the cell (encoded nested or wide) columns that an expression reads."""
     from mrcore.engine.expr.expressions import columns_in
 
     return {name: types[name] for name in columns_in(expression) if is_cell(types[name])}

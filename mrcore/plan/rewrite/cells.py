@@ -66,7 +66,7 @@ _PASSING_FUNCTIONS = KnownColumns | WithoutColumns | KeysAsText
 
 
 def use_cells(plan: Node) -> Node:
-    """Returns a bounded plan with nested and wide columns encoded as cells wherever the kernels support that."""
+    """Returns a bounded plan with nested and wide columns in a binary encoding (cells) where kernels support it."""
     return state_columns(_Rewriter(plan).run())
 
 
@@ -136,7 +136,7 @@ class _Rewriter:
         return rebuilt[self._nodes[-1]]
 
     def _rewritten(self, node: Node, inputs: list[Node]) -> Node:
-        """Returns the node adapted to its rewritten ``inputs``, whose columns may now be cells."""
+        """Returns the node adapted to its new ``inputs``, which may now have cells (encoded nested or wide values)."""
         match node:
             case nodes.Table():
                 return self._table(node, self._json_fields(node))
@@ -191,7 +191,10 @@ class _Rewriter:
         return []
 
     def _table(self, old: nodes.Table, fields: Sequence[Column]) -> Node:
-        """Returns the scan retyped to cells, with the nested ``fields`` promoted to columns for native steps."""
+        """Returns the scan changed to output nested and wide values in their native encoding (cells) where useful.
+
+        The nested ``fields`` become top-level columns, so that native steps can read them.
+        """
         inner = tuple([column for column in old.inner if column not in fields])
         table = replace(old, columns=(*old.columns, *fields), inner=inner) if fields else old
         if old in self._opaque or table.steps:
@@ -244,7 +247,7 @@ class _Rewriter:
     # ---- steps
 
     def _step(self, node: nodes.Where | nodes.Select, rows: Node) -> Node:
-        """Returns a filter or projection with its expressions rewritten for the cell columns of ``rows``."""
+        """Returns a filter or projection rewritten for the cell (encoded nested or wide) columns of ``rows``."""
         expressions = _expressions_of(node)
         if self._null_flags.get(node.input):
             expressions = tuple(
@@ -288,7 +291,10 @@ class _Rewriter:
         return rows if isinstance(rows, nodes.Table) else None
 
     def _groups(self, node: nodes.GroupBy, rows: Node) -> Node:
-        """Returns an aggregation over ``rows`` that works on cells where it can, and on Python objects otherwise."""
+        """Returns an aggregation over ``rows`` that works on cells (encoded nested or wide values) where it can.
+
+        Otherwise the cells are decoded to Python objects first.
+        """
         used_names = columns_used(node.by, node.aggregates)
         rows, fields = self._fields(node, rows, used_names)
         rows = _with_columns(rows, fields)
@@ -317,7 +323,7 @@ class _Rewriter:
         return projection.with_inputs((key_first_and_last(projection.inputs[0], pickled),))
 
     def _has_list_cells(self, groups: nodes.GroupBy) -> bool:
-        """Whether an aggregation should output its lists as cells.
+        """Whether an aggregation should output its lists in their native binary encoding (cells).
 
         That is unnecessary for text output and for Python consumers, for which the aggregation writes lines itself.
         """
@@ -328,7 +334,7 @@ class _Rewriter:
 
 
 def cell_type_of(column: Column) -> str:
-    """Returns the cell type for a column read from Arrow, or its current type if it cannot be encoded as cells."""
+    """Returns the type that natively encodes a nested or wide Arrow column, or its current type if there is none."""
     if column.type in WIDE_TYPES:
         return wide_cell_type(column.type)
     # Unified columns are excluded: Python sees each file's own values, not the common type of all files.
@@ -357,14 +363,14 @@ def _passes_rows(node: Node) -> bool:
 
 
 def _takes_values(node: Node) -> bool:
-    """Whether a node shuffles, stores or writes whole values, and so benefits from cells."""
+    """Whether a node shuffles, stores or writes whole values, and so benefits from their native encoding (cells)."""
     if isinstance(node, nodes.GroupBy):
         return any(aggregate.function in ("first", "last") for aggregate in node.aggregates)
     return isinstance(node, _CARRIERS)
 
 
 def _needs_objects(node: Node) -> bool:
-    """Whether cells must be converted back to their original types before this node.
+    """Whether cells (encoded nested or wide values) must be converted back to their original types before this node.
 
     A user function without a declared schema needs no conversion, because it receives cells as objects anyway.
     """
@@ -399,7 +405,7 @@ def _restated(node: Node, inputs: Sequence[Node]) -> Node:
 
 
 def _retyped(columns: Iterable[Column], rows: Node) -> tuple[Column, ...]:
-    """Returns ``columns``, each with the cell type that it has in ``rows``, if any."""
+    """Returns ``columns``, with the type from ``rows`` for those that hold cells (encoded nested or wide values)."""
     types = _types(rows)
     return tuple(
         [
@@ -410,7 +416,7 @@ def _retyped(columns: Iterable[Column], rows: Node) -> tuple[Column, ...]:
 
 
 def _with_encoded_keys(node: Node, inputs: Sequence[Node], keys: Sequence[Sequence[str]]) -> Node:
-    """Returns a sort, top-N or join rewritten for inputs whose key columns may be cells.
+    """Returns a sort, top-N or join rewritten for keys that may be cells (encoded nested or wide values).
 
     Args:
         keys: the names of the key columns in each input.
@@ -452,7 +458,7 @@ def _with_encoded_keys(node: Node, inputs: Sequence[Node], keys: Sequence[Sequen
 
 
 def _windows(node: nodes.Over, inputs: Sequence[Node]) -> Node:
-    """Returns a window step or single join rewritten for cell columns.
+    """Returns a window step, or its join, rewritten for cells (encoded nested or wide values).
 
     The kernels can copy any cell, sum wide values, and compare wide values as bytes. Other uses get Python objects.
     """
@@ -482,7 +488,7 @@ def _windows(node: nodes.Over, inputs: Sequence[Node]) -> Node:
 
 
 def _union(union: nodes.Union, branches: Sequence[Node]) -> Node:
-    """Returns the union, with columns converted to Python objects where the branches disagree on the cell type."""
+    """Returns the union, with nested and wide columns decoded to Python objects if branches encode them differently."""
     kinds = {name: kind for branch in branches for name, kind in _cells(branch).items()}
     branches = [_with_null_cells(old, branch, kinds) for old, branch in zip(union.branches, branches, strict=True)]
     cells = list(map(_cells, branches))
@@ -498,7 +504,10 @@ def _union(union: nodes.Union, branches: Sequence[Node]) -> Node:
 
 
 def _with_null_cells(old: Node, rows: Node, kinds: Mapping[str, str]) -> Node:
-    """Returns a branch whose all-null columns, as added by a diagonal ``concat``, have the cell types ``kinds``."""
+    """Returns a union branch whose all-null columns, as added by a diagonal ``concat``, have the types ``kinds``.
+
+    ``rows`` is the rewritten branch, and ``old`` is the same branch before the rewrite.
+    """
     nulls = [(name, Lit(None, kind)) for name, kind in kinds.items() if _is_null_literal(old, name)]
     return nodes.Select(rows, tuple(nulls), keeps=True) if nulls else rows
 
@@ -572,7 +581,7 @@ def _types(rows: Node) -> Mapping[str, str]:
 
 
 def _cells(rows: Node) -> dict[str, str]:
-    """Returns the types of the cell columns, by name."""
+    """Returns the types, by name, of the columns that hold cells (encoded nested or wide values)."""
     return {column.name: column.type for column in columns_of(rows) or () if is_cell(column.type)}
 
 
@@ -604,6 +613,7 @@ def _with_columns(rows: Node, columns: Mapping[str, Expression]) -> Node:
 
 
 def _on_cells_unless_typed(value: Expression, types: Mapping[str, str]) -> Expression:
+    """Returns the expression rewritten for cells (encoded nested or wide values), unless it is a ``cells.*`` call."""
     is_typed = isinstance(value, Call) and value.operation.startswith("cells.")
     return value if is_typed else on_cells(value, types, makes_cells=False)
 
@@ -614,6 +624,7 @@ def _with_objects(rows: Node, cells: Mapping[str, str]) -> Node:
 
 
 def _without_cells(rows: Node) -> Node:
+    """Returns a plan that decodes all cells (encoded nested or wide values) to Python objects."""
     return _with_objects(rows, _cells(rows))
 
 

@@ -22,6 +22,7 @@ class CheckingProjectionPushdown(ProjectionPushdown):
         self._prover = PurityProver()
 
     def _projects_inputs(self, node: Node) -> bool:
+        """Whether unused columns may be removed from a node's inputs without bringing skipped rows back."""
         if isinstance(node, nodes.Union | nodes.Limit | nodes.Over | nodes.Size | nodes.Apply) and _text_forms(node):
             return False
         if isinstance(node, nodes.RowIndex | nodes.Slice) and Csv in _text_forms(node):
@@ -38,6 +39,7 @@ class CheckingProjectionPushdown(ProjectionPushdown):
         return super()._reads_no_column(node) and not (isinstance(node, nodes.Sample) and _text_forms(node))
 
     def _pruned(self, node: Node, names: set[str]) -> Node:
+        """Returns the node reduced to the columns ``names``, but keeping anything that could make a row be skipped."""
         # An aggregation computes only the inputs of its aggregates, so removing one would remove its input expression.
         if _text_forms(node) or isinstance(node, nodes.GroupBy):
             return node
