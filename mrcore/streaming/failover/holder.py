@@ -159,7 +159,7 @@ class StateHolder:
 
     @contextlib.contextmanager
     def giving_up(self) -> Iterator[None]:
-        """Makes all threads fail instead of waiting out an outage within the block, after the stream has failed."""
+        """Stops all threads from waiting out a store outage during the block. Used once the stream has failed."""
         self._has_failed = True
         try:
             yield
@@ -234,7 +234,7 @@ class StateHolder:
         self._objects.delete([name for name in self._objects.names(REFUSED) if name.startswith(prefix)])
 
     def delete_answers(self) -> None:
-        """Deletes the user's answers to sink errors, so that they apply only to this start."""
+        """Deletes the files that the user wrote to resolve a sink's error, so that they apply only to this start."""
         if self._answers:
             self.check()
             self._objects.delete(self._answers)

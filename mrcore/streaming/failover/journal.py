@@ -181,7 +181,10 @@ class StoreJournal:
 
     @contextlib.contextmanager
     def _writing(self) -> Iterator[None]:
-        """Serializes writes, and rejects all writes after a failed one, whose entry may exist unpublished."""
+        """Serializes journal writes. After a write has failed, every later one raises the same error.
+
+        The failed write may have created its entry, although that entry's output was never published.
+        """
         with self._lock:
             if self._failure is not None:
                 raise self._failure

@@ -65,6 +65,7 @@ class _FileEnumerator(PartitionEnumerator):
         return list(self._found)
 
     def hand_over(self, name: str, send: Callable[[Any], None], *, is_remote: bool) -> Lineage | bytes:
+        """Returns the handle with which a worker reads a log file and its rotations; serialized if ``is_remote``."""
         lineage = self._found.pop(name, None) or self._followed.find_again(name)
         return self._delegator.delegate(lineage, send) if is_remote else lineage
 

@@ -118,7 +118,10 @@ class ElementInput:
         return f"{self._name}, byte {self.number:,}" if self._keys else f"{self._name}, row {self.number + 1:,}"
 
     def take(self, batch: Any, name: str, first: int) -> None:
-        """Runs the functions on a batch. In careful mode, skips the rows on which they fail, or stops before one.
+        """Runs the functions on a batch.
+
+        If the worker is isolating bad rows (careful mode), a row on which they fail is skipped, or reading stops before
+        it.
 
         Args:
             name: the name of the partition.
@@ -137,6 +140,7 @@ class ElementInput:
             self._run(batch, first)
 
     def _run(self, batch: Any, first: int) -> None:
+        """Pushes a batch of text or rows through the user functions. ``first`` is its position in the partition."""
         feed = self._feed
         if self._keys is not None:
             self._keys.locate(first)
