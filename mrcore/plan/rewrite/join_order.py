@@ -300,11 +300,14 @@ class _Search:
     # ---- the new nodes
 
     def _class(self, attribute: Attribute) -> Attribute:
-        """Returns the representative of an attribute's key class, or the attribute itself if it is not a key."""
+        """Returns the representative of all columns that joins equate with ``attribute``; a non-key returns itself."""
         return self._class_of.get(attribute, attribute)
 
     def _unique_names(self) -> dict[Attribute, str]:
-        """Returns a column name for each attribute that is unique to its class, keeping the original if possible."""
+        """Returns a name for each column of each join input, keeping the original name if possible.
+
+        Two columns get the same name only if the joins make them equal.
+        """
         owners: dict[str, Attribute] = {}
         names = {}
         for number, relation in self._graph.relations.items():
@@ -350,7 +353,10 @@ class _Search:
         return selected(rows, [name for name in column_names(rows) if name in kept_names.values()]), kept_names
 
     def _used_outside(self, subplan: _Subplan) -> set[Attribute]:
-        """Returns the attribute classes that the result, or any join or filter after the subplan, still needs."""
+        """Returns the columns that the result, or any join or filter after the subplan, still needs.
+
+        Key columns that the joins make equal are returned as one representative.
+        """
         attributes = list(self._graph.output.values())
         for number in self._singles.keys() - subplan.relations:
             attributes += [key_class for key_class, _ in self._keys[number]]

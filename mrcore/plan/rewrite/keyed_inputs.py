@@ -21,7 +21,10 @@ if TYPE_CHECKING:
 
 
 def with_last_events(plan: Node) -> Node:
-    """Returns a plan that gives each ``process()`` with timers an extra input per clock: its maximum event time."""
+    """Returns a plan that gives each ``process()`` with timers the maximum event time of its sources.
+
+    Each ``with_time()`` on a source contributes one extra input, which holds that maximum.
+    """
 
     def change(node: Node) -> Node:
         if not isinstance(node, nodes.Keyed) or getattr(type(node.code), "on_timer", None) in (

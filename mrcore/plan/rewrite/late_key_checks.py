@@ -48,7 +48,10 @@ def _is_checked_drop(node: nodes.Node) -> bool:
 
 
 def _may_follow_check(step: nodes.Node) -> bool:
-    """Whether a step keeps all rows and reads no nested field, since those are unknown after the check."""
+    """Whether a step may be moved after the check for extra JSON keys.
+
+    The step must keep all rows. It must also read no nested field, because those are unknown after the check.
+    """
     if type(step) is nodes.Order:
         names_read = {name for name, _ in step.by}
     elif type(step) is nodes.Select and step.keeps:

@@ -130,7 +130,10 @@ def _json_types_of(fields: Iterable[Field]) -> JsonTypes:
 
 
 def _read(table: Table, is_inspected: Mapping[str, bool]) -> Carried:
-    """Returns a scan that reads the stored form of each column for which native code has no type."""
+    """Returns a scan that reads columns without a native type as raw ints or bytes, to copy them exactly.
+
+    A column whose values a step inspects is read normally too, and the raw copy goes into a hidden column.
+    """
     stored = {}
     for column in [field for field in (*table.columns, *table.inner) if not field.path or field.name in is_inspected]:
         if not isinstance(table.form, Columnar) or column.in_path or (column.type == "json" and not column.arrow):
