@@ -326,6 +326,7 @@ class MappedResults:
                 return results
 
     def _results_of_row(self, row: dict[str, Any]) -> Iterable[Any]:
+        """Runs the functions on a row, and returns the resulting rows, or their lines if the output is text."""
         run, line, pane_names = self._functions
         if line is None:
             return run(row)

@@ -197,7 +197,10 @@ class OperatorGraph:
                 )
 
     def close(self, name: str, watermark: int, *, is_early: bool) -> Sequence[Iterable[Any]]:
-        """Closes an operator at the sources' watermark. All upstream operators must have emitted their rows."""
+        """Closes an operator's windows up to the sources' watermark, and returns the records for :meth:`emit`.
+
+        All upstream operators must have emitted their rows.
+        """
         if watermark not in (TIME_MIN, TIME_MAX):
             watermark = add(watermark, -self._program.delays[name])
         self.watermarks[name] = max(self.watermarks[name], watermark)  # an upgrade may have added to its delay
@@ -411,6 +414,7 @@ class OperatorGraph:
         return aggregate
 
     def _python_aggregate(self, operator: spec.Count | spec.PythonAggregate, memory: int) -> StatefulOperator:
+        """Creates the operator for a running word count, or for an aggregate that Python functions compute."""
         if isinstance(operator, spec.Count):
             from mrcore.streaming.operators.running_counts import RunningCounts
 

@@ -85,7 +85,10 @@ class KeyedRows(StatefulOperator):
         self._buffer.add(number, batch, (partition << ROW_BITS) + first)
 
     def break_ties(self, number: int) -> None:
-        """Enables tie-breaking for an input; see :meth:`mrcore.engine.keyed.operators.SortBuffer.break_ties`."""
+        """Enables tie-breaking for input ``number``, whose rows may share both their event time and their order.
+
+        See :meth:`mrcore.engine.keyed.operators.SortBuffer.break_ties`.
+        """
         self._buffer.break_ties(number)
 
     def sort_keys(self) -> SortKeys:

@@ -179,6 +179,7 @@ class _Sessions:
         self._size = 0
 
     def _is_expired(self, packed: Any) -> bool:
+        """Whether no row can join a key's sessions any more. ``packed`` holds their bounds as int64 pairs."""
         return bool(array.array("q", packed)[-1] - 1 + self._grace <= self._closed)
 
     def take(self, row: Queued[tuple[Any, int, Any]]) -> None:
@@ -248,6 +249,7 @@ class _Sessions:
         return sorted(late)
 
     def write_waiting(self, path: bytes) -> list[StateRun]:
+        """Writes the pending rows to a checkpoint file, and returns its runs."""
         merge = self._take_before(None)
         if not self.waiting.runs:
             return []

@@ -103,7 +103,10 @@ class WindowedRows(StatefulOperator):
             self._state.spill(self._paths)
 
     def _group(self, timed: Columns) -> None:
-        """Groups rows that have event times: by pane where possible, and otherwise by window."""
+        """Groups rows that have event times: by pane where possible, and otherwise by window.
+
+        A pane is a slice of time that overlapping windows share, so a row in it is aggregated only once.
+        """
         panes = self._state.panes
         places = self._places
         if panes is None or places is None:
@@ -146,7 +149,7 @@ class NativeWindows(WindowedRows):
 
 
 def _places_of(columns: tuple[Column, ...], step: Windows) -> PaneAssigner:
-    """Returns the kernel that splits a batch of rows by pane, given their event times."""
+    """Returns the kernel that splits a batch by pane, the slice of event time that overlapping windows share."""
     names = [column.name for column in columns]
     data_columns = [index for index, name in enumerate(names) if name not in (*TIMES, *BOUNDS)]
     lattice = Lattice(step.size, step.every, step.offset)
