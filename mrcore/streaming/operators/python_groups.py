@@ -137,6 +137,7 @@ class PythonGroups(StatefulOperator):
         return (self._changes.take(),)
 
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
+        """Merges the epoch's changes into the stored groups, and yields (count, lines) for each changed group."""
         functions = self._functions
         bad = bad_rows.current()
         for _ in self._groups.update(read_groups(closed[0][0]), self._merge_states):

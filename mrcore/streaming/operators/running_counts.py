@@ -65,6 +65,7 @@ class RunningCounts(StatefulOperator):
         return (self._changes.take(),)
 
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
+        """Adds the epoch's counts to the totals, and yields (line count, text) for the words that have changed."""
         for block in self._changes.merged(closed[0]):
             yield from self._totals.add(block)
 

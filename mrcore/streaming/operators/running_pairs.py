@@ -134,7 +134,10 @@ class RunningPairs(StatefulOperator):
         return self._changes.take(), [summary]
 
     def divide(self, block: Buffer, parts: int, segment_partition: int | None = None) -> tuple[bytes, list[int]]:
-        """Sends a summary to every part, and all records to part 0."""
+        """Partitions a block for the workers, and returns its bytes and the size of each of the ``parts``.
+
+        A ``_Summary`` is copied to every part. Records all go to part 0, which keeps all keys.
+        """
         if isinstance(block, _Summary):
             return block * parts, [len(block)] * parts
         records = bytes(block)
@@ -156,6 +159,7 @@ class RunningPairs(StatefulOperator):
     # ---- results ------------------------------------------------------------------------------------
 
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
+        """Merges the epoch's pairs into the state, and yields the results of changed keys as (line count, text)."""
         changes, summaries = closed
         partitions: dict[bytes, None] = {}
         for key_type, worker_partitions in map(pickle.loads, itertools.chain.from_iterable(summaries)):

@@ -84,6 +84,7 @@ class WindowChanges(WindowedRows):
         return counts | dict(self._late.counters())
 
     def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
+        """Closes the windows up to the watermark, and returns the on-time, late and early records separately."""
         state = self._state
         last = state.border(watermark)
         retain_from = last if last is None else state.border(max(watermark - self._grace, EVENT_MIN))
@@ -101,6 +102,7 @@ class WindowChanges(WindowedRows):
             yield from self._state.take_all()
 
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[Columns]:
+        """Yields the epoch's results: the windows that have just closed, then late updates, then early ones."""
         (on_time, late, early) = closed
         (first, last, retain_from) = self._borders
         seen = self._seen
@@ -140,6 +142,7 @@ class WindowChanges(WindowedRows):
         return Merge(runs, "records", room=BLOCK_SIZE, kind="states", states=states, changed_from=changed_from)
 
     def write(self, path: bytes) -> Sequence[StateRun]:
+        """Checkpoints the on-time, late and already emitted states as three partitions of one run file."""
         late = self._late.groups
         self._paths.follow(path)
         if self._state.is_empty and late.is_empty and self._seen.is_empty:
