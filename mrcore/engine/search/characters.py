@@ -60,7 +60,7 @@ def _case_groups() -> list[int]:
 
 
 def is_ascii(node: Node) -> bool:
-    """Returns whether a character tree has only ASCII sets and line anchors, and so can be used as a byte tree."""
+    """Returns whether a Unicode pattern has only ASCII sets and line anchors, and so can be matched as bytes."""
     return all(
         leaf <= _ASCII if isinstance(leaf, int) else leaf in (tree.LINE_START, tree.LINE_END)
         for leaf in tree.leaves(node)
@@ -68,7 +68,7 @@ def is_ascii(node: Node) -> bool:
 
 
 def prefilter_of(node: Node) -> Node:
-    """Returns a small byte tree that matches wherever a character tree does, and possibly elsewhere."""
+    """Returns a small byte pattern that matches wherever a Unicode pattern does, and possibly elsewhere."""
     return tree.with_leaves(node, _bytes_of)
 
 

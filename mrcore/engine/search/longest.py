@@ -65,12 +65,12 @@ def by_fixed_length(node: Node) -> Node | None:
 
 
 def _cannot_overtake(node: Node) -> bool:
-    """Returns True if a cheap test proves that a pattern's first match is always its longest.
+    """Returns True if a cheap test proves that RE2's first match of a pattern is always its longest.
 
-    This handles patterns such as ``.{0,40}error.{0,40}``, whose DFA is huge. A match that is longer than the first must
-    overtake it in some item: it enters the item no later, and leaves it later. That is impossible in a greedy
-    repetition of one byte set, where the first match would have gone equally far. In any other item, it requires an
-    alternative that can match inside another alternative and end before it.
+    This handles patterns such as ``.{0,40}error.{0,40}``, whose DFA is huge. A longer match would have to overtake the
+    first match in some item of the concatenation: enter the item no later, and leave it later. That is impossible in a
+    greedy repetition of one byte set, where the first match would have gone equally far. In any other item, it requires
+    an alternative that can match inside another alternative and end before it.
     """
     if isinstance(node, Concat):
         return all(map(_cannot_overtake, node.items))

@@ -129,10 +129,7 @@ class OrderedTasks(Generic[R]):
         return self._slots[0] is slot
 
     def wait_until(self, is_met: Callable[[], object]) -> None:
-        """Blocks until ``hash_if_visited``, which is called under the lock, is true.
-
-        Raises ``_Cancelled`` on cancellation.
-        """
+        """Blocks until ``is_met``, which is called under the lock, is true. Raises ``_Cancelled`` on cancellation."""
         with self._changed:
             self._changed.wait_for(lambda: self._is_closed or is_met())
         self.raise_if_cancelled()
