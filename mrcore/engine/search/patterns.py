@@ -206,7 +206,7 @@ class _Finders:
             self._add_trie(b"\n".join([*literals, b""]), before, after)
 
     def add_exact(self, sequences: list[ByteSets]) -> bool:
-        """Adds finders that match exactly the given sequences. Returns False if no finder supports them."""
+        """Adds finders that match exactly the given sequences of byte sets. Returns False if none supports them."""
         literals = list(map(self._spelling.longest_literal, sequences))
         before, *_, after = sequences[0] if sequences else (ALL, ALL)
         pairs = zip(sequences, literals, strict=True)
@@ -219,7 +219,7 @@ class _Finders:
         return fits
 
     def add_prefilter(self, sequences: list[ByteSets]) -> None:
-        """Adds finders that find every line with one of the sequences, and possibly other lines."""
+        """Adds finders that find every line with one of the sequences of byte sets, and possibly other lines."""
         if self.add_exact(sequences):
             return
         self._add_sequences(merged(sequences, POSITIONS_MAX))

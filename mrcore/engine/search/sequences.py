@@ -59,7 +59,7 @@ class Expander:
         self._length_max = length_max
 
     def exact(self, node: Node) -> list[ByteSets] | None:
-        """Returns the sequences that together match exactly what the pattern does, or None if they exceed a limit."""
+        """Expands a pattern into equivalent alternatives, each a fixed sequence of byte sets; None if over a limit."""
         if isinstance(node, int):
             return [(ALL, node, ALL)] if node else []
         if isinstance(node, Anchor):
@@ -97,9 +97,9 @@ class Expander:
         return sorted([sequences for sequences in lists if _frequency(sequences) < 1], key=_frequency)
 
     def _runs(self, node: Node) -> Iterator[list[ByteSets]]:
-        """Yields the sequences for each maximal run of consecutive items that can be expanded within the limits.
+        """Yields the byte set sequences for each longest run of a pattern's items that expands within the limits.
 
-        For an item that cannot be expanded, yields the item's own required parts.
+        For an item that cannot be expanded, yields the prefilters found inside that item.
         """
         run = [_ANYWHERE]
         for item in _flattened(node):
@@ -121,7 +121,7 @@ class Expander:
         yield run
 
     def _repeated(self, repeat: Repeat) -> list[ByteSets] | None:
-        """Returns the sequences for every allowed count of a repetition, or None if they exceed a limit."""
+        """Expands a repetition into byte set sequences for every allowed count. Returns None if over a limit."""
         if repeat.most is None or repeat.most > self._length_max:
             return None
         body = self.exact(repeat.body)
@@ -137,8 +137,9 @@ class Expander:
     def _joined(self, heads: list[ByteSets] | None, tails: list[ByteSets] | None) -> list[ByteSets] | None:
         """Returns every head concatenated with every tail, or None if an input is None or a limit is exceeded.
 
-        The context sets overlap the adjacent bytes and are intersected with them. Sequences with an empty set are
-        dropped.
+        Heads and tails are sequences of byte sets, whose first and last set constrain the bytes just before and after
+        the match. These overlap the other sequence's sets, and are intersected with them. Sequences with an empty set
+        are dropped.
         """
         # Allow twice the limit, because \b eliminates half of the pairs.
         if heads is None or tails is None or len(heads) * len(tails) > 2 * self._count_max:
@@ -168,7 +169,7 @@ def required_parts(node: Node, count_max: int, length_max: int) -> list[list[Byt
 
 
 def merged(sequences: list[ByteSets], length_max: int) -> list[ByteSets]:
-    """Merges many sequences into one per length, by taking the union of their sets at each position.
+    """Merges many sequences of byte sets into one per length, by taking the union at each position.
 
     The result matches wherever any input sequence begins. It is a good prefilter if the sequences have a common format,
     as a list of addresses does.
@@ -207,7 +208,7 @@ class Spelling:
         return tuple([self._sets[byte] for byte in literal])
 
     def longest_literal(self, sequence: ByteSets) -> bytes:
-        """Returns the longest literal that is a part of every match of a sequence."""
+        """Returns the longest literal that is a part of every match of a sequence of byte sets."""
         # LF, which no match contains, stands in for each set that is not a single character.
         spelled = bytes([self._bytes.get(members, ord("\n")) for members in sequence[1:-1]])
         return max(spelled.split(b"\n"), key=len)
