@@ -63,7 +63,7 @@ Sampled = tuple[bytes, int, int]  # key, document, offset
 def buckets_of_words(inputs: Sequence[Input], keys: KeyExtraction, layout: Layout) -> Buckets:
     """Returns range buckets that each hold about the same number of distinct keys."""
     input_bytes, range_count, place_count = _plan_sample(inputs, layout)
-    # A smaller sample cannot change the part files here.
+    # Sample less from an object store, but only where the splitters do not decide the boundaries of part files.
     if (layout.by_hash or layout.parts == 1) and any(source.copy for source in inputs):
         place_count = min(place_count, PLACES_OF_OBJECTS)
     bytes_per_place = max(256, OVERSAMPLING * TOKEN_BYTES * range_count // max(1, place_count))

@@ -221,7 +221,10 @@ class Combiner:
         self._write_runs()
 
     def _evaluate_trial(self) -> None:
-        """Ends the table's trial once it has enough tokens, and starts a bypass if too many of them are distinct."""
+        """Checks, once the hash table has seen enough tokens, whether counting them in it pays off.
+
+        If too many are distinct, it flushes the table, and the following text bypasses it for a while.
+        """
         if self._trial_ratio is not None and self._table.tokens >= FIRST_TOKENS:
             ratio = self._trial_ratio
             self._trial_ratio = None
@@ -229,7 +232,7 @@ class Combiner:
                 self._flush_table()
 
     def _flush_table(self) -> None:
-        """Flushes the table to the buffer, and starts a bypass if the table combined too few tokens."""
+        """Flushes the hash table to the buffer. If it combined too few tokens, text bypasses it for a while."""
         if self._table.distinct > BYPASS_RATIO * self._table.tokens:
             self._bypass = self._bypass_next
             self._trial_ratio = AGAIN_RATIO
@@ -338,7 +341,7 @@ class Combiner:
         return end
 
     def _spill(self) -> None:
-        """Spills from the full buffer, and ends a bypass early if the spilled tokens had many duplicates."""
+        """Spills from the full buffer. Stops bypassing the hash table if the spilled tokens had many duplicates."""
         self.spills += 1
         if isinstance(self._buffer, SortBuffer):
             self._buffer.choose_largest()
