@@ -6,13 +6,13 @@
 
 These rules are part of the contract:
 
-* Arguments keep their order. The files of a directory or a glob are sorted by the bytes of their paths.
-* Directories are read recursively. A symlink to a directory is followed only if an argument names it, not if it is
-found in a directory or by a wildcard. Symlinks to files are followed.
-* A file that is reachable by several paths is read once, at its first position. Hard links are separate files.
-* The metadata that another mrcore job wrote next to its part files (``_SUCCESS``, ``_manifest.json``, ``_identity``,
-``_skipped.jsonl``, ``_work``) is not input.
-* Each epoch of a stream's output is read once (:mod:`mrcore.formats.discovery.epoch_folders`).
+- Arguments keep their order. The files of a directory or a glob are sorted by the bytes of their paths.
+- Directories are read recursively. A symlink to a directory is followed only if an argument names it, not if it is
+  found in a directory or by a wildcard. Symlinks to files are followed.
+- A file that is reachable by several paths is read once, at its first position. Hard links are separate files.
+- The metadata that another mrcore job wrote next to its part files (``_SUCCESS``, ``_manifest.json``, ``_identity``,
+  ``_skipped.jsonl``, ``_work``) is not input.
+- Each epoch of a stream's output is read once (:mod:`mrcore.formats.discovery.epoch_folders`).
 
 Which other files are skipped or rejected depends on the kind of reader, which the paths carry as an attribute
 (:mod:`mrcore.formats.discovery.paths`).

@@ -110,7 +110,7 @@ class Paths(tuple[str | bytes, ...]):
 
 
 def _accepted(url: str | bytes) -> str:
-    """Validates an input URL, and returns it as a string."""
+    """Validates an input URL, and returns its name for use in plans and messages, without any HTTP query."""
     from mrcore.storage.stores.settings import accepted_url
 
     return accepted_url(url, "input")
