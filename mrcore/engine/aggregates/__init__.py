@@ -136,7 +136,7 @@ _DOCUMENTED = {"zero", "add", "merge", "finish", "encode", "decode"}
 
 
 def _fold_each(aggregate: Aggregation, values: Iterable[Any], /) -> Iterable[Any]:
-    """Implements :meth:`Aggregation.fold` with ``zero``, ``add`` and ``encode``."""
+    """Adds the values one by one to a new aggregate state, and returns the values in which that state is stored."""
     state = aggregate.zero()
     add = aggregate.add
     for value in values:
@@ -145,7 +145,7 @@ def _fold_each(aggregate: Aggregation, values: Iterable[Any], /) -> Iterable[Any
 
 
 def _result_of(aggregate: Aggregation, stored: Iterable[Any], /) -> Any:
-    """Implements :meth:`Aggregation.result` with ``decode`` and ``finish``."""
+    """Merges the stored aggregate states of one key, and returns the final result."""
     return aggregate.finish(aggregate.decode(_encode(stored)))
 
 
@@ -269,7 +269,9 @@ class Mean(_Native):
 
 
 class Min(_Native):
-    """The smallest value; among equal ones the first. NaN is rejected, even inside a tuple or a list.
+    """The smallest value; among equal ones the first.
+
+    For the values of pairs, NaN is an error, even inside a tuple or a list. In a column, NaN is the largest value.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")
@@ -282,7 +284,9 @@ class Min(_Native):
 
 
 class Max(_Native):
-    """The largest value; among equal ones the first. NaN is rejected, even inside a tuple or a list.
+    """The largest value; among equal ones the first.
+
+    For the values of pairs, NaN is an error, even inside a tuple or a list. In a column, NaN is the largest value.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")

@@ -209,8 +209,8 @@ class Distinct(Several, ColumnAggregate):
 
     Args:
         column: the column to aggregate; omit it for the values of pairs.
-        approx: estimate the number with a HyperLogLog, whose standard error is 0.81 %. A key then keeps at most 16 KiB.
-            Equal numbers of different types may be counted separately.
+        approx: estimate the number with a HyperLogLog, whose standard error is 0.81 %. A key then keeps at most 16,384
+            small registers. Equal numbers of different types may be counted separately.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")

@@ -59,7 +59,7 @@ class EncodeValues(_ChangeValues):
 
 
 class DecodeValues(_ChangeValues):
-    """Undoes :class:`EncodeValues`."""
+    """Returns a row with the bytes that :class:`EncodeValues` wrote decoded back into Python values."""
 
     def _change_for(self, kind: str, encoding: str) -> Callable[[Any], Any]:
         if encoding == "ordered":

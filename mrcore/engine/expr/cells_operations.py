@@ -69,7 +69,8 @@ def result_type(call: Call, argument_types: Sequence[str], logical: str) -> str:
     """Returns the physical type of a call's result in the kernels, or "" if it is nested with an unknown layout.
 
     Args:
-        argument_types: the physical types of the arguments, which may be cell types.
+        argument_types: the physical types of the arguments. They may be cell types: byte strings that encode nested
+            values, JSON, 128-bit numbers or UUIDs.
         logical: the logical type of the result, from type checking.
     """
     if call.operation.startswith("cells."):
@@ -115,7 +116,9 @@ def _typed(call: Call, typed_arguments: Sequence[tuple[Expression, str]]) -> tup
 
 
 def kernel_of(call: Call, types: Sequence[str]) -> Function | str:
-    """Returns the kernel for a call on cells: a function, or the name of a native operation on bytes or JSON.
+    """Returns the kernel for a call on cells: nested values, JSON, 128-bit numbers or UUIDs encoded as bytes.
+
+    The result is a function, or the name of a native operation on bytes or JSON.
 
     Args:
         types: the types of the arguments other than options, followed by the result type.
@@ -139,7 +142,7 @@ def kernel_of(call: Call, types: Sequence[str]) -> Function | str:
 
 
 def may_fail(call: Expression) -> bool:
-    """Whether a call with cells fails for some values."""
+    """Whether a call on nested values, JSON, 128-bit numbers or UUIDs can fail for some values."""
     return not isinstance(call, Call) or call.operation not in _NEVER_FAIL
 
 
@@ -209,7 +212,7 @@ def _wide_kernel(name: str, argument_types: Sequence[str], result: str) -> str:
 
 
 def _cells_kernel(call: Call, types: Sequence[str]) -> Function:
-    """Returns the kernel for one of the ``cells.*`` operations."""
+    """Returns the kernel for an internal ``cells.*`` operation, which works on values encoded as byte strings."""
     name = call.operation.partition(".")[2]
     input_type = types[0]
     is_number = _is_exact(input_type) if name == "to_bytes" else _is_exact(types[-1])
@@ -264,7 +267,7 @@ def _limb(value: int | Decimal, index: int, kind: str, _: str) -> int:
 
 
 def _of_limbs(high: int, middle: int, low: int, kind: str) -> int | Decimal:
-    """Reassembles a number of type ``kind`` from three limbs, or from their sums."""
+    """Reassembles a number of type ``kind`` from three limbs (``LIMB_BITS``-bit digits), or from their sums."""
     return number_of_units((high << 2 * LIMB_BITS) + (middle << LIMB_BITS) + low, kind)
 
 
