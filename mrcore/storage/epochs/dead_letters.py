@@ -172,7 +172,9 @@ class DeadLetters:
             replace_file(os.path.join(state, _PATH), path or b"")
 
     def _truncate_uncommitted(self, file: BinaryIO, epoch: int) -> None:
-        """Truncates the trailing dead letters of epochs after ``epoch`` and of uncommitted refusals.
+        """Removes uncommitted lines from the end of the dead-letter file.
+
+        These are the lines of epochs after ``epoch``, and of rows that a sink refused after the last saved total.
 
         The file is scanned backwards, block by block. Its last line may be incomplete.
         """
@@ -206,14 +208,21 @@ class DeadLetters:
             self.recount()
 
     def recount(self) -> None:
-        """Resets the shared count to the number of dead letters. No worker may be reading input meanwhile."""
+        """Resets the workers' shared count of skipped rows to the number of dead letters written.
+
+        No worker may be reading input meanwhile.
+        """
         self._reserved = self.refused
         path = os.path.join(self._state, _COUNT)
         with writing(path), open(path, "wb") as file:
             file.truncate(self.count + self.refused)
 
     def reserve(self, unsettled: int) -> int:
-        """Adds refused rows without dead letters yet to the workers' shared count, and returns the new count."""
+        """Adds rows that sinks have refused to the workers' shared count of skipped rows, and returns the new count.
+
+        Args:
+            unsettled: the number of refused rows that are not yet in the dead-letter file.
+        """
         path = os.path.join(self._state, _COUNT)
         missing = self.refused + unsettled - self._reserved  # a retried commit reuses the earlier reservation
         with writing(path), open(path, "ab", buffering=0) as file:

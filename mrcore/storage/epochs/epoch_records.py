@@ -41,10 +41,10 @@ class Skips(msgspec.Struct, frozen=True, array_like=True):
         unreadable: the total number of rows that could not be parsed. ``PartitionCut.rows`` does not include them.
         recent: the counts for the bad-row rate: the number of the block of rows with the last bad row, and the numbers
             of bad rows in that block and in the previous one.
-        failed: the numbers of the records on which user functions failed since the previous cut. A number is inverted
+        failed: the numbers of the records on which user functions failed since the previous epoch. A number is inverted
             (``~``) if part of the record's output was kept.
-        jumps: the lines skipped since the previous cut because of a memory limit or the clock, each as its position and
-            the offset after it.
+        jumps: the lines skipped since the previous epoch because of a memory limit or the clock, each as its position
+            and the offset after it.
         failed_offsets: the offsets of the messages in ``failed``, because compaction can change their numbers. Since
             version 8.
     """
@@ -69,7 +69,7 @@ class PartitionCut(msgspec.Struct, frozen=True, array_like=True):
         watermark: the event time up to which no more rows are expected.
         lines: the total number of lines read, or None if the partition is not read as text.
         filtered: the watermark of the rows that a filter dropped before they reached the event-time clock.
-        future: the future-dated rows since the previous cut, in input order.
+        future: the future-dated rows since the previous epoch, in input order.
         skips: the bad rows, or None if no row was ever skipped.
     """
 
@@ -191,7 +191,7 @@ class Snapshot(msgspec.Struct, frozen=True, array_like=True, tag="snapshot"):
         return dict(self.others_found).get(source, b"") if source else self.found
 
     def with_found(self, states: Mapping[int, bytes]) -> Snapshot:
-        """Returns a copy with new discovery states for some sources, given by source number."""
+        """Returns a copy in which some sources, given by number, have a new record of the files they have finished."""
         others = dict(self.others_found) | {number: state for number, state in states.items() if number}
         nonempty_states = tuple(sorted([(number, state) for number, state in others.items() if state]))
         return replace(self, found=states.get(0, self.found), others_found=nonempty_states)
@@ -233,7 +233,10 @@ def of_source(record: RecordT, source: int) -> RecordT:
 
 
 def with_source(record: Record, source: int, source_record: Record) -> Record:
-    """Returns ``record`` with one source's data replaced by ``source_record``, a modified :func:`of_source` result."""
+    """Returns a journal record with the partitions and state of one source replaced by those of ``source_record``.
+
+    ``source_record`` describes only that source, like a result of :func:`of_source`.
+    """
     others = [cut for cut in record.partitions if split_partition_name(cut.name)[0] != source]
     cuts = [replace(cut, name=partition_name(source, cut.name)) for cut in source_record.partitions]
     record = replace(record, partitions=tuple(sorted([*others, *cuts], key=lambda cut: cut.number) if others else cuts))

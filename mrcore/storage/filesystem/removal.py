@@ -70,7 +70,10 @@ def remove_empty(path: bytes) -> None:
 
 
 def empty_trash(folder: bytes) -> None:
-    """Removes the files that are no longer open from a directory's trash. Costs one system call if it has no trash."""
+    """Removes the files that are no longer open from a directory's trash. Costs one system call if it has no trash.
+
+    The trash is a hidden subdirectory for trees that could not be removed, as on NFS, because a file in them was open.
+    """
     trash = _trash_in(folder)
     with contextlib.suppress(OSError):
         os.close(open_own_folder(trash))
@@ -110,7 +113,10 @@ def _trash_in(folder: bytes) -> bytes:
 
 
 def _remove_in_use(path: bytes) -> None:
-    """Removes a tree that has only placeholders for deleted files, or moves it into the trash if they persist."""
+    """Removes a tree that has only placeholders for deleted files that were open, such as ``.nfsXXXX``.
+
+    If they persist, moves the tree into a hidden sibling directory, the trash, for later removal.
+    """
     if os.path.islink(path) or not os.path.isdir(path):
         return
     for pause_s in _PAUSES_S:
