@@ -198,7 +198,10 @@ def open_input(path: bytes, state: FileState | None = None) -> Iterator[int]:
 
 
 def _crowds_address_space(size: int) -> bool:
-    """Returns whether a mapping could use address space that the task needs for memory (by default, half of it)."""
+    """Returns whether a mapping would take more than an eighth of the address space limit (``ulimit -v``).
+
+    The task needs that space for its memory, which by default is half of the limit.
+    """
     limit = address_space_limit()
     return limit is not None and size > limit // 8
 

@@ -266,7 +266,10 @@ def find_remote(path: bytes) -> RemoteFile | None:
 
 
 def open_remote(path: bytes, file: RemoteFile | StoredObject) -> int:
-    """Opens a remote file and returns a placeholder descriptor, which is valid until :func:`close_remote`."""
+    """Opens a remote file and returns a placeholder descriptor, which is valid until :func:`close_remote`.
+
+    Only this module's functions, such as :func:`read_at`, can read from that descriptor.
+    """
     reader = _reader_of(path, file)
     _open[fd := os.open("/", os.O_PATH | os.O_CLOEXEC)] = reader
     return fd
