@@ -155,7 +155,10 @@ def _to_utc(input_type: str, zone: str, ambiguous: str, non_existent: str) -> _R
 
 
 def _coerced_type(takes: str, kind: str) -> str:
-    """Returns the type to which an operation that ``takes`` a class of types coerces ``kind``, or "" if it cannot."""
+    """Returns the type to which a date or time operation converts an argument of type ``kind``; "" if it cannot.
+
+    ``takes`` is the class of types that the operation accepts, such as ``time``, ``text`` or ``number``.
+    """
     if takes == "time" and kind in TIMES:
         return kind
     if takes in ("time", "timestamp"):

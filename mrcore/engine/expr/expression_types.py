@@ -114,7 +114,8 @@ def type_of_leaf(leaf: Col | Lit, types: Mapping[str, str]) -> str:
 def typed_call(expression: Call, typed_arguments: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
     """Returns a call with explicit conversions and its result type, given each typed argument and its type.
 
-    Arguments may have physical cell types, but the result type is logical (:mod:`mrcore.kernels.values.cell_types`).
+    Arguments may have the physical types in which kernels carry nested values and 128-bit numbers as bytes
+    (:mod:`mrcore.kernels.values.cell_types`), but the result type is always logical.
     """
     kinds = tuple([kind for _, kind in typed_arguments])
     # Fast path for ints and bools. It excludes null literals, which may fold the whole call to null.

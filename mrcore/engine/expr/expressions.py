@@ -147,14 +147,14 @@ Expression = Col | Lit | Call
 
 
 def set_of(entries: Sequence[Any], kind: str = "") -> Lit:
-    """Returns a literal of kind :data:`SET`."""
+    """Returns a set literal for ``is_in``: the entries as one JSON array. ``kind`` is their common type, if any."""
     import json  # unlike msgspec, it can encode NaN and infinities
 
     return Lit(json.dumps(entries, separators=(",", ":")), f"{SET} {kind}".strip())
 
 
 def entries_of(values: Expression) -> list[Any]:
-    """Returns the entries of a literal of kind :data:`SET`."""
+    """Returns the raw entries of an ``is_in`` set literal, decoded from its JSON array."""
     import json
 
     assert isinstance(values, Lit) and isinstance(values.value, str)
@@ -162,7 +162,7 @@ def entries_of(values: Expression) -> list[Any]:
 
 
 def literals_of(values: Expression) -> list[Lit]:
-    """Returns the values of a literal of kind :data:`SET`."""
+    """Returns a separate literal for each value of an ``is_in`` set literal."""
     assert isinstance(values, Lit)
     kind = values.kind[len(SET) + 1 :]
     kind = "" if kind in ("bool", "int", "float", "string") else kind
@@ -199,7 +199,7 @@ def fold(expression: Expression, of_leaf: Callable[[Col | Lit], T], of_call: Cal
 
 
 def _expanded(expression: Call) -> Expression:
-    """Converts a flat :data:`LET` back into nested calls."""
+    """Converts a flattened expression (:data:`LET`), whose calls refer to each other by index, back into a tree."""
     return fold(expression, lambda leaf: leaf, lambda call, _: call)
 
 
