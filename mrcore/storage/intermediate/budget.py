@@ -163,13 +163,13 @@ class DiskBudget:
         self._counter.apply(atomic_add, _HELD, -size)
 
     def begin(self) -> None:
-        """Resets this process's slot for a new attempt. The bytes of the previous attempt stay reserved."""
+        """Resets this process's count of reserved bytes for a new attempt. The earlier bytes stay reserved."""
         self.settle(self.slot)
 
     def settle(self, slot: int) -> int:
-        """Resets a worker's slot after its attempt has ended, and returns the number of bytes that the slot had.
+        """Resets a worker's slot, which counts the bytes that its attempt reserved, and returns the old count.
 
-        These bytes then stay reserved even if the worker dies.
+        Call it after the attempt has ended. These bytes then stay reserved even if the worker dies.
         """
         assert 0 <= slot < SLOTS_MAX, slot
         size = self._counter.apply(atomic_add, _SLOTS + slot, 0)

@@ -229,7 +229,11 @@ def read_batches(
     stop: int | None = None,
     first_row: int | None = None,
 ) -> Iterator[tuple[int, int]]:
-    """Opens a column file and yields from :meth:`ColumnFile.read_range`. The offsets need not be batch boundaries."""
+    """Loads into ``columns`` each batch of a column file that begins in the byte range ``[start, stop)``.
+
+    After loading a batch, yields the number of its first row and its size in bytes. The offsets need not be batch
+    boundaries.
+    """
     with ColumnFile(path, names, columns, first_row) as file:
         yield from file.read_range(start, stop)
 

@@ -28,7 +28,9 @@ def read_slice(
     *,
     backward: bool,
 ) -> Iterator[tuple[int, int]]:
-    """Like :func:`mrcore.storage.intermediate.column_file.read_batches`, but loads only a range of rows.
+    """Loads a range of a column file's rows into ``columns``, one batch at a time.
+
+    After loading a batch, yields the number of its first selected row and its size in bytes.
 
     Args:
         rows: the numbers of the rows in the file, or None for all rows.

@@ -57,7 +57,9 @@ class RunSlice(NamedTuple):
 
 
 def slice_of(reader: RunReader, partition: int, keys: Keys | None = None) -> RunSlice:
-    """Returns the possibly empty slice of a partition, or of a key range in it.
+    """Describes a smaller run file that has only one partition, or one key range of it, to send to a reducer.
+
+    The result consists of byte ranges of the original file and of new bytes. It may have no records.
 
     Without ``keys``, only the footer is read.
 
@@ -88,7 +90,7 @@ def _size_of(piece: Piece) -> int:
 
 
 def _append(pieces: list[Piece], piece: Piece) -> None:
-    """Appends a piece, merging it with the previous piece if both are adjacent ranges of the file."""
+    """Appends literal bytes or an (offset, size) range of the file. A range is merged with an adjacent last one."""
     last = pieces[-1] if pieces else b""
     if isinstance(last, tuple) and isinstance(piece, tuple) and sum(last) == piece[0]:
         pieces[-1] = last[0], last[1] + piece[1]
@@ -119,7 +121,10 @@ class _TrimmedSegment:
             self._add_blocks(extent)
 
     def _add_blocks(self, extent: Extent) -> None:
-        """Adds the blocks of an extent, trimming the boundary blocks while the memory budget allows."""
+        """Adds the blocks that may overlap the key range.
+
+        Blocks at either boundary are trimmed to the range while the memory budget allows.
+        """
         for offset, raw_size, stored_size in self._reader.block_sizes(self._segment, (extent.start, extent.stop)):
             may_be_above = self._stop is not None and offset >= extent.last
             is_boundary = may_be_above or (bool(self._start) and offset < extent.second)

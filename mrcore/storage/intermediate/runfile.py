@@ -280,7 +280,7 @@ class RunWriter:
 
     @property
     def samples(self) -> tuple[tuple[int, bytes, int], ...] | None:
-        """See :attr:`mrcore.storage.intermediate.run_index.RunIndexer.samples`; None if none were requested."""
+        """The partition, key and represented bytes of each sampled key, or None if no samples were requested."""
         return None if self._indexer is None else self._indexer.samples
 
     def _finish(self) -> None:
