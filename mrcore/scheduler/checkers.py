@@ -50,7 +50,10 @@ def agreeing(answers: Sequence[AnswerGiven]) -> dict[bytes, dict[str, int]]:
 
 
 def may_run(stage: Stage, task: int, worker: Worker) -> bool:
-    """Returns whether ``worker`` may run a verified task: it has not yet answered it, or a quorum already agrees."""
+    """Returns whether ``worker`` may run a task whose result several workers must confirm.
+
+    It may if it has not yet reported a result for the task, or if a quorum of workers already agrees on one.
+    """
     answers = stage.ledger.answers.get(task, ())
     if all(answer.worker != worker.name for answer in answers):
         return True
@@ -61,7 +64,8 @@ def may_run(stage: Stage, task: int, worker: Worker) -> bool:
 def eligible_checkers(core: Core, stage: Stage, task: int) -> list[Worker]:
     """Returns the live workers that are eligible to verify a task.
 
-    Where possible, this excludes workers on which the task recently failed, and hosts that have already answered it.
+    Where possible, this excludes workers on which the task recently failed, and hosts that have already reported a
+    result for it.
     """
     spec = stage.spec
     build = stage.job.ledger.options.build

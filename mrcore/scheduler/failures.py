@@ -106,7 +106,7 @@ def may_move(core: Core, attempt: Attempt) -> bool:
 def _has_other_disk(core: Core, worker: Worker, failed_on: dict[str, int]) -> bool:
     """Returns whether another live worker has a disk that the task has not yet found full.
 
-    Workers that keep no outputs all write to the job's directory, so they have no alternative disk.
+    Always False if ``worker`` has no disk of its own, because all such workers write to the job's directory.
     """
     return worker.keeps_outputs and any(
         other.state == workers_of.LIVE and other.build == worker.build and failed_on.get(name) != _NEVER_NS
@@ -154,7 +154,8 @@ def pardon(core: Core, worker: Worker) -> None:
 def readmit(core: Core) -> None:
     """Readmits the excluded workers whose exclusion has expired.
 
-    If a build has no live worker left, also readmits its first excluded worker that has not been evicted.
+    If no live worker is left with some software build, one excluded worker with that build is readmitted early. A
+    worker that was evicted for a wrong result is not.
     """
     for worker in list(core.avoided.values()):
         if worker.avoided_until_ns <= core.now_ns:

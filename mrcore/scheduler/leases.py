@@ -196,7 +196,7 @@ def extend(core: Core, late_ns: int) -> None:
 
 
 def _retire(core: Core, worker: Worker) -> None:
-    """Ends all attempts of a worker generation, and requeues their tasks without counting a failure."""
+    """Ends all attempts of a worker that is gone or has registered again; requeues their tasks without penalty."""
     core.free.pop(worker.name, None)
     core.avoided.pop(worker.name, None)
     for attempt in list(worker.attempts.values()):
