@@ -147,9 +147,9 @@ class Ledger:
         return number is not None and any(number in stage.holders for stage in self.jobs[job].stages)
 
     def may_have_output(self, attempt: AttemptId) -> bool:
-        """Whether an attempt is its task's committed attempt, or was when the job succeeded.
+        """Whether an attempt's output may still be in use, because it is the committed output of its task.
 
-        Also returns True if the job succeeded and its committed attempts are no longer known.
+        For a job that has succeeded, this refers to its final outputs. If those are no longer known, returns True.
         """
         job = self.jobs.get(attempt.job)
         if job is None:

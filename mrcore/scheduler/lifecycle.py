@@ -164,7 +164,7 @@ def _begin_stage(core: Core, stage: Stage) -> None:
 
 
 def _mark_unneeded_outputs(jobs: list[Job]) -> None:
-    """After recovery, marks tasks whose lost outputs are no longer needed as vanished, so that they do not rerun.
+    """After recovery, keeps tasks from rerunning if their outputs are lost but no longer needed (``VANISHED``).
 
     Stages are visited in reverse order, readers before their sources. A stage that reads an ended job needs no rerun
     either: it was complete when that job ended, or else its own job would have failed.
@@ -221,7 +221,10 @@ def _mark_stage_complete(core: Core, stage: Stage, event: int) -> list[Stage]:
 
 
 def _end_if_complete(core: Core, job: Job) -> None:
-    """Ends a job successfully if all its final outputs are committed and published, unless it has the hold option."""
+    """Ends a job successfully if all its final outputs are committed and published.
+
+    A job with the ``hold`` option keeps running, so that its outputs can be recomputed if they are lost.
+    """
     if not (job.finals or job.unpublished or job.ledger.options.hold) and job.is_running:
         end(core, job, jobs_of.COMPLETED, "")
 

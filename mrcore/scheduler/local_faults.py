@@ -79,7 +79,7 @@ def exclude(core: Core, stage: Stage, worker: Worker) -> bool:
 
 
 def _interrupt(core: Core, stage: Stage, text: str, by: AttemptId) -> None:
-    """Pauses the stage's job by making it require a build that no worker has, and reports the error ``text``."""
+    """Pauses the stage's job by requiring a software build that no worker has, and reports the error ``text``."""
     job = stage.job
     change_options(core, job, msgspec.structs.replace(job.ledger.options, build=NO_BUILD))
     stage.excluded.clear()

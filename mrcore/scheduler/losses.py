@@ -129,7 +129,11 @@ def _is_holder_unreachable(core: Core, holder: str) -> bool:
 
 
 def _is_readers_fault(stage: Stage, task: int, loss: Loss) -> bool:
-    """Whether a single worker reported this loss, and was also alone in failing to reach an earlier holder."""
+    """Whether an unreachable output points to a network fault of its reader, not of the worker that stores it.
+
+    That is assumed if only one worker reported the loss, and the same worker was also the only one that could not reach
+    this task's earlier output, which another worker stored.
+    """
     if len(loss.readers) > 1 or "" in loss.readers:
         return False
     earlier_losses = [previous for previous in stage.losses.get(task, ()) if previous.reason is LossReason.UNREACHABLE]
