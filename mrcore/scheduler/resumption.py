@@ -32,8 +32,8 @@ if TYPE_CHECKING:
 def move(core: Core, old: Worker, worker: Worker, event: WorkerRegistered) -> None:
     """Transfers the attempts that a reconnected worker lists from its old generation to the new one.
 
-    The worker must be resuming the old generation, or the one before if it never learned of the old one. Nothing is
-    transferred if the worker has fewer resources than before.
+    A worker gets a new generation number each time it registers. It must name the old number, or the number before that
+    if it never received the old one. Nothing is transferred if the worker has fewer resources than before.
     """
     is_smaller = worker.slots < old.slots or worker.memory_bytes < old.memory_bytes or worker.cpu_milli < old.cpu_milli
     if not event.resumes or event.resumes not in (old.generation, old.resumed) or is_smaller:

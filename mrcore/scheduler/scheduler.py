@@ -64,8 +64,9 @@ COUNTERS_MAX = 10_000
 """The maximum number of distinct counters in a stage. Each counter takes an array with one entry per task."""
 COUNTERS_GUARANTEED = 100
 COLUMNS_MAX = 1 << 27
-"""Limits the counters of a very large stage to ``COUNTERS_GUARANTEED`` plus as many as fit in this many entries (1
-GiB).
+"""Limits the counter arrays of a very large stage to 1 GiB.
+
+The stage may have ``COUNTERS_GUARANTEED`` counters, plus as many as fit in this many array entries.
 """
 
 

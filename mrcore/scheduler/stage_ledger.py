@@ -61,7 +61,10 @@ class StageLedger:
         return column
 
     def settle(self, task: int, attempt: int) -> None:
-        """Drops a task's verification answers, except one per worker that agrees with the committed ``attempt``."""
+        """Drops the results that workers reported for a task, except those that match the committed ``attempt``.
+
+        Keeps one matching result per worker.
+        """
         answers = self.answers.pop(task, [])
         accepted_digest = next((answer.digest for answer in answers if answer.attempt == attempt), None)
         if accepted_digest is not None:

@@ -2,7 +2,7 @@
 
 Tasks are not objects, because there may be millions. A task's state is one byte in an array of its stage, and its other
 fields are at the same index in parallel arrays (:class:`mrcore.scheduler.stage.Stage`,
-:class:`mrcore.scheduler.ledger.StageLedger`).
+:class:`mrcore.scheduler.stage_ledger.StageLedger`).
 """
 
 from __future__ import annotations

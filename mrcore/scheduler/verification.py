@@ -81,7 +81,7 @@ def record_and_verify_answer(core: Core, attempt: Attempt, event: AttemptFinishe
 
 
 def _dissenting_workers(answers: dict[bytes, dict[str, int]], expected_digest: bytes) -> dict[str, tuple[bytes, int]]:
-    """Returns (digest, attempt number) for each worker whose answer differs from ``expected_digest``."""
+    """Returns (digest, attempt number) for each worker whose result digest differs from ``expected_digest``."""
     return {
         worker: (digest, number)
         for digest, workers in answers.items()
