@@ -25,8 +25,9 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Code
 
 LOADED_BYTES = 64 << 20
-"""Headroom above a task's declared memory, for imported modules and for interpreter and engine memory other than sort
-buffers.
+"""Headroom above a task's declared memory.
+
+It covers imported modules, and the memory of the interpreter and the engine other than sort buffers.
 """
 SOURCE_BYTES = 384 << 20
 """Headroom for a message source. Each of two Kafka clients has three threads plus one per broker, with 8 MiB stacks."""

@@ -68,7 +68,7 @@ def load_module(name: str) -> None:
 
 
 def warm_up() -> None:
-    """Triggers the lazy initialization of libraries before cloning, so that each clone does not repeat it."""
+    """Triggers the lazy initialization of libraries, so that workers forked from this process do not repeat it."""
     import hmac
 
     import msgspec

@@ -63,7 +63,11 @@ class Answer(msgspec.Struct, frozen=True):
 
 
 def encode_question(question: Question, clones: tuple[str, ...] = ()) -> bytes:
-    """Encodes a question as a frame payload. ``clones`` has the environment marker of each clone to create."""
+    """Encodes a request to an idle worker as a frame payload.
+
+    The worker is to fork one copy of itself per entry of ``clones``, and set that entry as a marker in the copy's
+    environment.
+    """
     return MARK + msgspec.msgpack.encode(msgspec.structs.replace(question, clones=clones))
 
 
@@ -111,12 +115,12 @@ def decode_answer(payload: bytes) -> Answer:
 
 
 def is_clone_list(payload: bytes) -> bool:
-    """Whether a frame from a worker lists the pids of clones, rather than holding an answer."""
+    """Whether a frame from a worker lists the pids of workers that it has forked, instead of an ``Answer``."""
     return payload.startswith(MARK)
 
 
 def encode_clones(pids: list[int]) -> bytes:
-    """Encodes the pids of new clones as a frame payload. An empty list signals that no more clones follow."""
+    """Encodes the pids of newly forked workers as a frame payload. An empty list signals that no more follow."""
     return MARK + msgspec.msgpack.encode(pids)
 
 

@@ -121,7 +121,7 @@ class TaskLog:
 class _Descriptor(io.FileIO):
     """A raw stdout or stderr stream.
 
-    After a write error it calls ``fall_back_to_stderr``, retries once, then drops the data.
+    After a write error it calls ``give_up``, and retries once. If that fails too, it drops the data.
     """
 
     def __init__(self, fd: int, give_up: Callable[[], None]) -> None:
