@@ -71,12 +71,12 @@ class Expander(Protocol):
 
 
 def is_plain(keys: KeyExtraction) -> bool:
-    """Returns whether a table's own tokenizer can find the keys, without expander stages."""
+    """Returns whether the counting table's own tokenizer can find the keys, without extra tokenizer stages."""
     return not keys.ngrams and not keys.stop_words and keys.tokenizer in ("whitespace", "ascii", "lines")
 
 
 def expander_bytes(keys: KeyExtraction) -> int:
-    """Returns the memory that the expanders of these keys hold."""
+    """Returns the bytes of memory that the extra tokenizer stages (expanders) for these keys need."""
     stop_words = sum(STOP_WORD_BYTES + 3 * len(word) for word in keys.stop_words or ())
     return 0 if is_plain(keys) else EXPANDED_BYTES + stop_words
 
@@ -166,7 +166,7 @@ class KeyFeed:
         return self._run(0, data, start, stop, final)
 
     def _run(self, stage: int, data: Buffer, start: int, stop: int, final: bool) -> int:
-        """Runs expander ``stage`` on ``data[start:stop]``, and passes its output to the later stages.
+        """Runs tokenizer stage ``stage`` on ``data[start:stop]``, and passes its output to the later stages.
 
         Returns the offset up to which the input was consumed.
         """
@@ -194,7 +194,7 @@ class KeyFeed:
         return offset
 
     def _pass_on(self, stage: int, filled: int, *, final: bool) -> None:
-        """Feeds an expander's output to the next stage or the sink, and moves the unconsumed rest to the front."""
+        """Feeds a tokenizer stage's output to the next stage or the sink. Moves the unconsumed rest to the front."""
         out = self._out[stage]
         if stage + 1 == len(self._stages):
             self.sink.feed(out, 0, filled, True)  # whole lines
@@ -239,7 +239,7 @@ def folded_stop_words(keys: KeyExtraction) -> list[bytes]:
 
 
 def _stages(keys: KeyExtraction) -> list[Expander]:
-    """Returns the expanders that the keys need, in order: tokenizer, stop word filter, n-grams."""
+    """Returns the stages that turn text into one key per line, in order: tokenizer, stop word filter, n-grams."""
     if is_plain(keys):
         return []
     marks_line_ends = keys.ngrams and not keys.cross_lines

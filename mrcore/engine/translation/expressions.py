@@ -209,6 +209,7 @@ class Expressions:
         return self.program.constant(frozenset(members))
 
     def _arithmetic(self, operation: str, left: Register, right: Register) -> Register:
+        """Emits a binary arithmetic operation. Raises Untranslatable for operand types that it does not support."""
         kinds = {left.kind, right.kind}
         if kinds & {"list", "tuple"}:
             raise Untranslatable("arithmetic on a list or a tuple")
@@ -270,6 +271,7 @@ class Expressions:
         return self.program.compute(operation, self.value(call.args[0]))
 
     def _checked_constant(self, node: ast.expr) -> object:
+        """Evaluates a constant expression, and checks that the register machine can hold its value."""
         value = self._constant(node)
         self.constants.check(value, _name_of(node) or "a literal")
         return value
