@@ -105,7 +105,7 @@ class _Route(NamedTuple):
     drops_values: bool = False
 
     def admits(self, effect: _Effect) -> bool:
-        """Whether a predicate with this effect may take the route."""
+        """Whether a predicate with this side effect may be pushed to the input along this route."""
         return effect is _Effect.NONE or (self.is_exact and not (effect is _Effect.FAILS and self.drops_values))
 
     def translate(self, term: Expression) -> Expression | None:
@@ -195,6 +195,7 @@ class _Pushdown:
         return predicates
 
     def _effect_of(self, term: Expression, rows: Node) -> _Effect:
+        """Returns a condition's side effect on these rows: none, counting failed conversions, or possibly raising."""
         if self._prover.is_pure(term, rows):
             return _Effect.NONE
         return _Effect.FAILS if may_fail(term) or not is_native(term) else _Effect.COUNTS
@@ -239,7 +240,10 @@ class _Pushdown:
         return pushed, stopped
 
     def _may_move(self, predicate: _Predicate, stopped: Sequence[_Predicate]) -> bool:
-        """Whether a predicate may overtake the ``stopped`` predicates, any of which may be guarding it."""
+        """Whether a predicate may be pushed down while the earlier predicates in ``stopped`` stay where they are.
+
+        One of those may remove the rows on which this predicate would fail.
+        """
         if predicate.effect is _Effect.NONE:
             return True
         if predicate.effect is _Effect.FAILS and not self._moves_failing:
@@ -247,7 +251,7 @@ class _Pushdown:
         return all(earlier.origin == predicate.origin for earlier in stopped)
 
     def _routes(self, node: Node) -> list[_Route]:
-        """Returns the routes by which predicates can pass through a node. An empty list blocks them."""
+        """Returns the ways (routes) in which predicates can be pushed to a node's inputs. An empty list blocks them."""
         match node:
             case nodes.Select():
                 return [self._projection_route(node)]
@@ -274,7 +278,10 @@ class _Pushdown:
         return []
 
     def _projection_route(self, select: nodes.Select) -> _Route:
-        """Returns the route through a projection. It inlines computed columns, and so accepts only pure ones."""
+        """Returns how predicates are pushed below a projection.
+
+        Computed columns are inlined into the predicate, which is allowed only if they have no side effects.
+        """
         expressions = dict(select.columns)
 
         def source_of(name: str) -> Expression | None:
@@ -284,7 +291,7 @@ class _Pushdown:
         return _Route(0, source_of)
 
     def _window_routes(self, node: nodes.Over) -> list[_Route]:
-        """Returns the routes through a window step or its single join."""
+        """Returns the ways (routes) in which predicates can be pushed to the inputs of a window step or its join."""
         from mrcore.engine.analytic.steps import SingleJoin
 
         step = node.step
@@ -303,7 +310,10 @@ class _Pushdown:
         return [key_route if step.asof is None else _Route(0, _columns_among(rows, step.kept).get), right_route]
 
     def _join_routes(self, join: nodes.Join) -> list[_Route]:
-        """Returns the routes to both inputs of a join. Routes to a null-padded side are never exact."""
+        """Returns the ways (routes) in which predicates can be pushed to the two inputs of a join.
+
+        A predicate that is pushed to a side that the join pads with nulls must also stay above the join.
+        """
         left_columns = _columns_among(join.left)
         right_columns = _right_columns(join)
         right_keys = _partner_keys(join, 0)
@@ -325,9 +335,10 @@ class _Pushdown:
         ]
 
     def _equal_key_route(self, join: nodes.Join, side: int, sources: dict[str, Col]) -> _Route:
-        """Returns an inexact route that applies a predicate on join keys to the matching keys of input ``side``.
+        """Returns a route that copies a predicate on join keys to the matching keys of input ``side``.
 
-        That input may have a different value range, or zeros of a different sign, so the predicate is checked again.
+        The predicate also stays above the join. That input may have a different value range, or zeros of a different
+        sign, so the route accepts only predicates that are safe there too.
         """
         rows = join.inputs[side]
         key_route = _key_route(rows, (join.left_on, join.right_on)[side])
@@ -426,7 +437,10 @@ def _may_filter_below(groups: nodes.GroupBy) -> bool:
 
 
 def _key_route(rows: Node, keys: Iterable[str]) -> _Route:
-    """Returns a route for predicates on ``keys`` that give the same result for all rows with equal keys."""
+    """Returns a route (a way to push predicates to the first input) for predicates on the columns ``keys``.
+
+    It accepts only predicates that give the same result for all rows with equal keys.
+    """
     columns = _columns_among(rows, keys)
     floats = columns.keys() - _columns_among(rows, keys, with_floats=False).keys()
     return _Route(0, columns.get, accepts=lambda term: only_compares(term, floats))

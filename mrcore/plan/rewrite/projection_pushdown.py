@@ -265,7 +265,10 @@ def _inner_fields(rows: Node) -> tuple[Column, ...]:
 
 
 def _shows_stages(node: Node) -> bool:
-    """Whether removing a stage below this node could change its result, through part counts or per-file times."""
+    """Whether removing a stage below this node could change its result.
+
+    That is so for a sink with a requested number of part files, and for event time, which is tracked per file.
+    """
     return isinstance(node, nodes.Clocked) or (isinstance(node, nodes.Write) and node.partitions is not None)
 
 

@@ -73,7 +73,10 @@ class PurityProver:
         self._bounds: dict[tuple[Node, str], Bounds] = {}
 
     def is_pure(self, expression: Expression, rows: Node) -> bool:
-        """Whether an expression is pure on the rows of a node. May read the footers of the Parquet files below it."""
+        """Whether an expression is pure on a node's rows: it cannot fail, and counts no failed conversions.
+
+        May read the footers of the Parquet files below the node.
+        """
         schema = schema_of(rows)
         if isinstance(expression, Call) and expression.operation == "cells.objects":  # which only copies a column
             return True

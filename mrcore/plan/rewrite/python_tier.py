@@ -18,7 +18,7 @@ _COUNT = Builtin("aggregate", "Count")
 
 
 def in_python(node: Node) -> Node:
-    """Returns the Python implementation of a node that normally runs as a fused stage. Others are unchanged."""
+    """Returns the Python implementation of a node that normally runs in native code. Other nodes are unchanged."""
     match node:
         case nodes.Tokens():
             return _tokens(node)
