@@ -129,7 +129,7 @@ def _enclosed(definition: Definition, lines: list[str], free_names: tuple[str, .
 
 @functools.lru_cache(maxsize=64)
 def _definition_of(standalone: str, code: CodeType) -> Definition | None:
-    """Returns the function's syntax tree if a text from :func:`_enclosed` compiles to ``code``, otherwise None."""
+    """Compiles the standalone source of a function. Returns its syntax tree if it matches ``code``, else None."""
     try:
         with warnings.catch_warnings(action="ignore"):
             module = ast.parse(standalone)

@@ -125,7 +125,10 @@ class Body:
             self._assign(target, value)
 
     def _snapshot(self, value: Value, first_new: int) -> Value:
-        """Returns a value with its registers below ``first_new`` copied, because the assignment may overwrite them."""
+        """Copies a value's registers that existed before this statement, because the assignment may overwrite them.
+
+        Those are the registers numbered below ``first_new``. Returns the value with the copies in their place.
+        """
         if isinstance(value, tuple):
             return tuple([self._snapshot(item, first_new) for item in value])
         return value if value.number >= first_new else self._program.compute("MOVE", value, kind=value.kind)

@@ -104,10 +104,11 @@ class CanonicalHasher:
         self._out.update(data)
 
     def hash_if_visited(self, value: object, key: object = None) -> bool:
-        """Registers a visit to a non-constant value. Returns False if the caller must now hash its contents.
+        """Registers a visit to a value that may be mutable or part of a cycle.
 
-        Returns True after hashing a back-reference for a value that was visited before, or only the type name inside a
-        set with ``members_by_type``.
+        Returns False if the caller must now hash its contents. Returns True if it has been hashed here instead. A value
+        that was visited before is hashed as a back-reference. With ``members_by_type``, a value inside a set is hashed
+        as its type name.
         """
         self._mixed = True
         key = address_of(value) if key is None else key
@@ -157,7 +158,7 @@ class CanonicalHasher:
         return len(self._numbers)
 
     def is_written(self, value: object) -> bool:
-        """Returns whether a possibly constant value was visited before, and if so hashes its digest or number."""
+        """Returns whether a value was visited before, and if so hashes its cached digest or a back-reference."""
         key = address_of(value)
         if (token := self._constants.get(key)) is not None:
             self._out.update(token[0])
@@ -169,7 +170,10 @@ class CanonicalHasher:
         return False
 
     def begin(self, value: object) -> None:
-        """Starts a separate digest for a possibly constant value. It ends when the parts pushed next are hashed."""
+        """Starts a separate digest for a value, so that it can be cached if the value is deeply immutable.
+
+        The digest is finished once the parts that are pushed next have been hashed.
+        """
         self._stack.append(_End(value, self._out, self._mixed))
         self._out = xxh3_128()
         self._mixed = False
@@ -192,7 +196,11 @@ class CanonicalHasher:
         self._settle(end.value, token, is_mixed)
 
     def _settle(self, value: object, token: bytes, is_mixed: bool) -> None:
-        """Hashes a finished value's digest. Caches it if the value is constant, and otherwise numbers the value."""
+        """Adds a finished value's digest ``token`` to the hash, and remembers the value for later visits.
+
+        If the value contains anything mutable (``is_mixed``), it gets a number for back-references. Otherwise its
+        digest is cached.
+        """
         if not is_mixed:
             self.keep(value, token)
             return

@@ -85,6 +85,7 @@ class _RecordingPickler(ValuePickler):
         self.has_met_job = False
 
     def reducer_override(self, value: Any) -> Any:
+        """Records an object whose identity matters, and pickles it as usual. With ``skips_jobs``, omits jobs."""
         if _belongs_to_task(value):
             self.has_met_job = True
             if self._skips_jobs:
@@ -113,6 +114,7 @@ class _DefinitionFinder(_RecordingPickler):
         self.stubs: dict[_StubKey, types.FunctionType] = {}
 
     def reducer_override(self, value: Any) -> Any:
+        """Collects a class or function that all tasks share, or the code and globals of a per-task function."""
         if _is_definition(value):
             self.definitions[address_of(value)] = value
             return definition_at, (0,)
@@ -250,7 +252,10 @@ def _content_of(cell: types.CellType) -> object:
 
 
 def _function_parts(function: types.FunctionType, stub: types.FunctionType | None) -> Any:
-    """Returns the reduce tuple that rebuilds a function from its closure and from the code and globals of its stub."""
+    """Returns the reduce tuple that rebuilds a function from its own closure and the code and globals of ``stub``.
+
+    The stub is a copy of the function without its closure values, which a worker loads once per job.
+    """
     arguments = stub, function.__name__, function.__closure__
     return _function_from_stub, arguments, function_state(function), None, None, fill_function_state
 
