@@ -107,9 +107,10 @@ def find_reducible(rows: Node, keys: Iterable[str], context: JoinContext) -> Red
 
 
 def _has_plain_input(groups: nodes.GroupBy, context: JoinContext) -> bool:
-    """Whether a join would read and check the input of an aggregation as the aggregation itself does.
+    """Whether a semi join can be inserted below an aggregation without changing which rows are read or skipped.
 
-    An aggregation leaves out the columns that it does not use, and skips the rows on which its steps fail.
+    An aggregation leaves out the columns that it does not use, and skips the rows on which its steps fail. A join in
+    between must read and check the input in the same way.
     """
     needed_names = set(columns_used(groups.by, groups.aggregates))
     columns = [column for column in columns_of(groups.input) or () if column.name in needed_names]
@@ -199,7 +200,10 @@ def _reduced(
 
 
 def _with_own_scan(rows: Node, used_names: Sequence[str], reader: bytes) -> Node:
-    """Returns an equivalent plan, with at least ``used_names``, whose steps on a table no other node shares."""
+    """Returns an equivalent plan with a table scan of its own, which is not shared with other consumers.
+
+    The plan has at least the columns ``used_names``. It is unchanged unless it only filters and projects a table.
+    """
     steps = []
     needed_names = set(used_names)
     below = rows
