@@ -41,7 +41,10 @@ class LoadedDefinitions:
         self._phase = ""
 
     def load(self, pickled: bytes) -> None:
-        """Loads :attr:`mrcore.engine.udf.definitions.Definitions.pickled`. Unpickling errors propagate."""
+        """Unpickles the classes, functions and globals that the job's tasks share. Unpickling errors propagate.
+
+        ``pickled`` is :attr:`mrcore.engine.udf.definitions.Definitions.pickled`.
+        """
         if pickled:
             unpickler = pickle.Unpickler(io.BytesIO(pickled))
             self._values = [*unpickler.load(), *unpickler.load()]
@@ -52,7 +55,7 @@ class LoadedDefinitions:
         return _ProgramUnpickler(pickled, self._values).load()
 
     def begin_task(self, phase: str) -> None:
-        """Resets the globals when the phase changes, if a ``teardown`` would emit values left by the other phase.
+        """Resets the job's globals between a map and a reduce task, if ``teardown`` would emit leftover values.
 
         For example, a combiner can leave such values, because it still runs after the ``teardown`` of its map task.
         """

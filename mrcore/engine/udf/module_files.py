@@ -59,6 +59,7 @@ class _Loader(SourceFileLoader):
         super().exec_module(module)
 
     def get_code(self, fullname: str) -> CodeType | None:
+        """Returns the module's code, after checking that its file has the same checksum as in the driver."""
         path = os.fspath(self.path)
         self.check = xxh3_128_hexdigest(self.get_data(path))
         if self._finder.expected.get(path, self.check) != self.check:

@@ -110,7 +110,7 @@ def token_of(cls: type) -> str:
 
 
 def define_class(token: str, create_class: Callable[..., type], arguments: tuple[Any, ...], qualname: str = "") -> type:
-    """Returns the class with a token, creating it with ``create_class(*arguments)`` if this process lacks it."""
+    """Returns the class with the unique id ``token``. Calls ``create_class(*arguments)`` if this process lacks it."""
     cls = _CLASSES.get(token)
     # Stream state written by 0.11.0 contains a copy of the class, but needs the running code's class.
     if not qualname and RUNNING.code is not None:
