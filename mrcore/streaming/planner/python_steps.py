@@ -112,7 +112,10 @@ def trial_of(steps: Iterable[RowStep]) -> tuple[tuple[str, Callable[[Any], bool]
 
 
 def _try_steps(functions: Sequence[tuple[str, Callable[[Any], Any]]], row: dict[str, Any]) -> bool:
-    """Runs the steps on a copy of the row in careful mode, so that they raise any error here. Always keeps the row."""
+    """A filter that keeps every row, but test-runs later steps on a copy while the worker is isolating bad rows.
+
+    Any error is then raised here, where it can still be traced to its input row.
+    """
     if bad_rows.current().is_careful:
         run_steps(functions, {**row, **dict.fromkeys(TIMES, 0)})
     return True

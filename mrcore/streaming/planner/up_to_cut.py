@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 def up_to_cut(plan: Node, cut: Cut) -> Node:
-    """Returns a plan that reads its files up to the offsets in ``cut`` instead of following them.
+    """Returns a batch plan that reads a stream's files up to the offsets in ``cut`` instead of following them.
 
     The plan has the file names as of the cut. Each run finds the files under their current names.
     """
@@ -45,7 +45,7 @@ def up_to_cut(plan: Node, cut: Cut) -> Node:
             return Table(node.paths, node.form, node.columns, node.raw, node.inner, node.steps, cut=encoded_cut)
         if isinstance(node, FollowedTable):
             form = node.form
-            # With several headers, the one that a file lacks is ambiguous.
+            # A file without a header can borrow that of the other files only if they all agree.
             if isinstance(form, Csv) and len(headers) == 1:
                 form = replace(form, implied_header=min(headers))
             return Table(paths, form, node.columns, node.raw, node.inner, node.steps, cut=encoded_cut)
@@ -72,10 +72,12 @@ def with_close_delay(plan: Node, close_delay: int) -> Node:
 
 
 def with_horizons(clock: Clock, cut: Cut) -> Clock:
-    """Returns a clock that treats the same rows as future-dated as the stream did, whenever the job runs.
+    """Returns an event-time step with which a batch job treats the same rows as future-dated as the stream did.
 
-    Usually the horizon at the time of the cut separates those rows from the rest. Files with future-dated rows that the
-    horizon had since overtaken get their own list of horizons.
+    A row is future-dated, and does not move the watermark, if it lies beyond the *horizon*: the wall clock plus
+    ``max_ahead``. Usually one horizon suffices, that of the moment when the offsets ``cut`` were taken. But the wall
+    clock may by then have caught up with a file's future-dated rows. Such a file gets the list of horizons that applied
+    while it was read.
     """
     if cut.time is None or clock.max_ahead < 0:
         return clock

@@ -74,7 +74,7 @@ def has_groups(plan: Node) -> bool:
 
 
 def newest_form(plan: Node, key: tuple[str, ...]) -> Form:
-    """Returns the form of a view that stores final values, in which the newest value of a key wins."""
+    """Returns the storage format of a view that holds final values, in which the newest value of a key wins."""
     columns = columns_of(plan)
     return (
         Form("pairs")
@@ -84,7 +84,10 @@ def newest_form(plan: Node, key: tuple[str, ...]) -> Form:
 
 
 def added_form(program: Program, end: int, key: tuple[str, ...]) -> Form | None:
-    """Returns the form of the view at output ``end`` if its per-epoch increments can be merged; else None."""
+    """Returns the storage format of the view at output number ``end``, if it can store per-epoch increments.
+
+    Returns None unless the view directly receives counts or aggregate states that can be merged in any order.
+    """
     edge = program.sink_of(end).inputs[0]
     operator = program.named[edge.origin]
     readers = [
@@ -100,9 +103,9 @@ def added_form(program: Program, end: int, key: tuple[str, ...]) -> Form | None:
 
 
 def inexact_view_reason(plan: Node, key: tuple[str, ...]) -> str:
-    """Returns why overriding a batch part with the stream's newest values would be inexact, with the remedy.
+    """Returns why a view cannot combine a batch job's results with a stream's newer values, with the remedy.
 
-    Returns an empty string if the result is exact.
+    The stream's value of a key would override the batch job's. Returns an empty string if that gives exact results.
     """
     groups = _groups_of(plan)
     if key != key_of(plan) or not isinstance(groups, GroupBy | Group):
@@ -126,7 +129,7 @@ def inexact_view_reason(plan: Node, key: tuple[str, ...]) -> str:
 
 
 def steps_digest(plan: Node) -> str:
-    """Returns a digest that is the same for a stream and for the same program up to a cut, in any process."""
+    """Returns a digest of a plan's steps that is the same for a stream and its batch equivalent, in any process."""
 
     def unnamed(node: Node) -> Node:
         if isinstance(node, Scan | Table) and (node.cut or not node.is_bounded):
@@ -148,7 +151,10 @@ def keeps_open_windows(plan: Node) -> bool:
 
 
 def closed_until(plan: Node, watermark: int) -> int:
-    """Returns the event time up to which a batch part holds windows, given the watermark at its cut."""
+    """Returns the event time up to which a view takes windows from its batch job.
+
+    ``watermark`` is the stream's watermark at the offsets where the batch job's input ends.
+    """
     if keeps_open_windows(plan) or watermark == TIME_MAX:
         return TIME_MAX
     windows = _groups_of(plan).inputs[0]
@@ -161,7 +167,7 @@ def without_changes(plan: Node) -> Node:
 
 
 def cuts_of(plan: Node) -> list[bytes]:
-    """Returns the cuts up to which a plan reads files, encoded."""
+    """Returns the distinct encoded cuts (a stream's source offsets) up to which a plan reads files."""
     return list(dict.fromkeys([node.cut for node in walk(plan) if isinstance(node, Scan | Table) and node.cut]))
 
 
@@ -207,7 +213,7 @@ def _groups_of(plan: Node) -> Node:
 
 
 def _form_of_groups(grouping: Grouping) -> Form | None:
-    """Returns the view form for a grouping whose states can be merged in any order, or None.
+    """Returns a view's storage format for a grouping whose states can be merged in any order, or None.
 
     Medians, distinct counts and lists have no mergeable state. ``first`` and ``last`` have one, but batch jobs and
     streams number the rows of several files differently.
