@@ -264,7 +264,7 @@ class StreamLoop:
         return max(self._lost_before + self.source.counters().get(_LOST, 0), self.ledger.totals.get(_LOST, 0))
 
     def awaited_workers(self) -> list[tuple[int, int, int]]:
-        """Returns the result of :meth:`Workers.awaited`, or an empty list before the workers have started."""
+        """Returns (worker number, process ID, messages received) for each worker whose reply is outstanding."""
         return self._workers.awaited() if hasattr(self, "_workers") else []
 
     def run(self) -> bool:
@@ -375,7 +375,7 @@ class StreamLoop:
         return actions
 
     def _run_periodic_tasks(self) -> None:
-        """Discovers new files, prints warnings, refreshes join tables, and handles stop and cut requests."""
+        """Discovers new files, prints warnings, refreshes join tables, and handles requests from other threads."""
         now_s = time.monotonic()
         if self.source.clear() or now_s - self._last_discovery_s >= DISCOVERY_INTERVAL_S:
             self._discover_partitions()
@@ -430,7 +430,7 @@ class StreamLoop:
         self._perform_all(self._handle(Found(tuple(partitions))))
 
     def _perform_all(self, actions: list[Action]) -> None:
-        """Performs the ledger's actions, including those that it returns in response to their replies."""
+        """Performs the actions of the ledger (the coordinator's state machine), and any that their replies trigger."""
         waiting = collections.deque(actions)
         while waiting:
             if type(waiting[0]) in _STAGES:
@@ -441,7 +441,7 @@ class StreamLoop:
                 waiting.extend(self._handle(answer))
 
     def _perform(self, action: Action) -> Event | None:
-        """Performs one action of the ledger, and returns the event that answers it, if that is immediate."""
+        """Performs one action of the coordinator's state machine, and returns the reply event if it is immediate."""
         match action:
             case WriteJournal(record):
                 self._letters.append(record.epoch, self.ledger.counters.get("records_skipped", 0))
