@@ -184,6 +184,7 @@ def _typed_rounding(call: Call, arguments: Sequence[Typed]) -> Typed:
 
 
 def _typed_hash(call: Call, arguments: Sequence[Typed]) -> Typed:
+    """Type-checks ``hash()``, and returns the typed call and its result type, int. JSON values are rejected."""
     (value, kind), (seed, _) = arguments
     if kind in WIDE_TYPES:
         return Call(call.operation, (widened(value, kind), seed)), "int"

@@ -47,9 +47,10 @@ def bind_call(call: Any) -> MatchFunction:
 
 @functools.lru_cache(256)
 def _replacement(pattern: str, value: str) -> tuple[tuple[int, ...], Template]:
-    """Parses a replacement with ``$1``, ``$name``, ``${name}`` and ``$$`` into its group numbers and a template.
+    """Parses a replacement string with ``$1``, ``$name``, ``${name}`` and ``$$``.
 
-    A reference to an unknown group expands to nothing.
+    Returns the numbers of the groups to capture, and the replacement as a list of pairs: literal text, and the index
+    among those numbers of the group that follows it, or -1. A reference to an unknown group expands to nothing.
     """
     names = polars_pattern(pattern).names
     parts = list[tuple[str, int]]()

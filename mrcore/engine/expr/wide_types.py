@@ -24,7 +24,7 @@ _CASTS = {"to_float": "float", "to_int": "int", "to_text": "string"}
 
 
 def is_wide(operation: str, typed_arguments: Sequence[Typed]) -> bool:
-    """Whether a call involves wide values, and so must be typed by :func:`typed_wide`."""
+    """Whether a call involves numbers beyond int64 or UUIDs, and so must be typed by :func:`typed_wide`."""
     return operation == WIDEN or any(kind in WIDE_TYPES for _, kind in typed_arguments)
 
 
@@ -99,7 +99,10 @@ def typed_wide(
 
 
 def _convert_operand(expression: Expression, source_type: str, target_type: str, *, is_compared: bool) -> Expression:
-    """Converts an operand that is mixed with wide values. A number in a comparison keeps its own type."""
+    """Converts an operand that is mixed with numbers beyond int64 or with UUIDs to ``target_type``.
+
+    A number in a comparison keeps its own type.
+    """
     if isinstance(expression, Lit) and source_type == "string":
         return _literal(expression.value, target_type)
     if source_type == "null" or (is_compared and source_type not in WIDE_TYPES):
@@ -108,7 +111,7 @@ def _convert_operand(expression: Expression, source_type: str, target_type: str,
 
 
 def _literal(text: object, kind: str) -> Expression:
-    """Checks that a string literal is a valid value of the wide type ``kind``, and returns its conversion."""
+    """Checks that a string literal is a valid uint64, large decimal or UUID (``kind``), and returns its conversion."""
     try:
         widen(text, kind)
     except (ValueError, ArithmeticError):
@@ -117,7 +120,10 @@ def _literal(text: object, kind: str) -> Expression:
 
 
 def _is_in(call: Call, value: Expression, kind: str) -> Expression:
-    """Types ``is_in`` on a wide value as a lookup of its text, because a set literal cannot hold wide values."""
+    """Rewrites ``is_in`` on a number beyond int64 or a UUID as a lookup of its text.
+
+    A set literal cannot hold such values themselves.
+    """
     texts = list[str | None]()
     for literal in literals_of(call.arguments[1]):
         try:
@@ -143,7 +149,7 @@ def places_of(kind: str) -> int:
 
 
 def common_wide(types: Collection[str]) -> str | None:
-    """Returns the common type of several types, at least one of them wide, or None if there is none."""
+    """Returns the common type of types that include a uint64, large decimal or UUID, or None if there is none."""
     non_null_types = [kind for kind in types if kind != "null"]
     if all(kind == "uuid" for kind in non_null_types):
         return "uuid" if non_null_types else None

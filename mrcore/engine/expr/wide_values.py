@@ -88,9 +88,10 @@ ARITHMETIC: dict[str, Callable[..., Any]] = {
 
 
 def key_of(values: list[Any]) -> bytes:
-    """Returns the normalized key of the values. Wide numbers sort correctly among other numbers.
+    """Returns the normalized key of the values: bytes that sort as the values do.
 
-    This extends :func:`mrcore.kernels.values.columns.encode_key` to wide values.
+    This extends :func:`mrcore.kernels.values.columns.encode_key` to UUIDs and to numbers beyond int64, which sort
+    correctly among other numbers.
 
     Raises:
         TypeError, OverflowError: a value cannot be encoded, as in ``encode_key``.
