@@ -10,7 +10,10 @@ from mrcore.kernels.python.chain import YieldError
 
 
 class Record:
-    """Decodes a record, if an encoding is set. Its presence also keeps line-based rules from applying to the scan."""
+    """Decodes one record of ``read_text(delimiter=...)``, if an encoding is set.
+
+    Its presence in a plan also stops the planner from treating the records as lines.
+    """
 
     def __init__(self, encoding: str | None, errors: str) -> None:
         self.encoding = encoding

@@ -32,7 +32,7 @@ _sort_key = operator.itemgetter(0)
 
 
 class PackedCells(Packed):
-    """Packs rows as the kernels do when some columns are cells: those values are replaced by their binary encoding."""
+    """Packs rows into tuples, with nested, JSON, 128-bit and UUID values in the kernels' binary encoding (cells)."""
 
     def __init__(self, names: tuple[str, ...], cells: Iterable[tuple[str, str]]) -> None:
         super().__init__(names)
@@ -128,7 +128,10 @@ def unfiltered(row: Row) -> bool:
 
 
 def join_record(side: int, on: list[str], floats: list[int], packed: Packed, row: Row) -> tuple[bytes, tuple[int, Any]]:
-    """Returns the record of a join input. ``floats`` are the positions in the key that are compared as floats."""
+    """Returns the shuffle record of a row of one join input: ``(encoded key, (side, packed row))``.
+
+    ``floats`` are the positions of the key columns that are compared as floats.
+    """
     values = [value_of_column(row, name) for name in on]
     value = (side, packed.pack(row))
     if None in values:

@@ -18,12 +18,12 @@ Pair = tuple[Any, Any]
 
 
 def checked_key(element: Any) -> Any:
-    """Implements ``keys()``."""
+    """Returns the key of a ``(key, value)`` pair for ``keys()``; raises if the element is not a pair."""
     return (element if type(element) is tuple and len(element) == 2 else checked_pair("keys", element))[0]
 
 
 def checked_value(element: Any) -> Any:
-    """Implements ``values()``."""
+    """Returns the value of a ``(key, value)`` pair for ``values()``; raises if the element is not a pair."""
     return (element if type(element) is tuple and len(element) == 2 else checked_pair("values", element))[1]
 
 

@@ -12,7 +12,10 @@ if TYPE_CHECKING:
 
 
 def report_rankable(elements: Sequence[Any]) -> None:
-    """Reports a finding if the most frequent elements are all numbers, or all pairs with a number."""
+    """Warns that ``top(n)`` ranks by frequency, if its elements look as if the user meant to rank them by value.
+
+    That is assumed if they are all numbers, or all pairs with a number.
+    """
     if not elements:
         return
     are_pairs = all(isinstance(element, tuple) and len(element) == 2 for element in elements)

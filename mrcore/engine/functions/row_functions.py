@@ -212,7 +212,7 @@ def line_of(form: str, columns: tuple[Column, ...]) -> Callable[[Any], bytes]:
 
 
 def wide_names(columns: Iterable[Column]) -> tuple[str, ...]:
-    """Returns the names of the columns of wide types, for :class:`RowOfGroup`."""
+    """Returns the names of the columns that hold numbers beyond int64 or UUIDs."""
     return tuple([column.name for column in columns if column.type in WIDE_TYPES])
 
 

@@ -207,6 +207,7 @@ def _bytes(value: Any) -> bytes:
 
 
 def _whole(value: Any) -> int:
+    """Converts an integer-like value to int; raises TypeError for a bool or any other value."""
     number = operator.index(value)
     if isinstance(value, bool):
         raise TypeError
@@ -214,12 +215,14 @@ def _whole(value: Any) -> int:
 
 
 def _real(value: Any) -> float:
+    """Converts a number to float; raises TypeError for a bool or text."""
     if isinstance(value, bool | str | bytes):
         raise TypeError
     return float(value)
 
 
 def _truth(value: Any) -> bool:
+    """Converts a Python or NumPy boolean to bool; raises TypeError for any other value."""
     if type(value).__name__ not in ("bool", "bool_"):  # Python's, or NumPy's
         raise TypeError
     return bool(value)
