@@ -129,9 +129,9 @@ def explains_fields(cls: ClassT) -> ClassT:
 def propagates_deferral(method: FunctionT) -> FunctionT:
     """Decorates a dataset method so that the call is deferred if one of the datasets passed to it is deferred.
 
-    See :class:`mrcore.dataflow.unbounded.deferred.Deferred`.
+    A deferred dataset records calls and applies them later; see :class:`mrcore.dataflow.unbounded.deferred.Deferred`.
     """
-    # Applied here because it detects invalid calls only of the function it wraps directly.
+    # explains_calls() must wrap the method directly, or it would not detect calls with invalid arguments.
     checked = explains_calls()(method)
 
     @functools.wraps(method)

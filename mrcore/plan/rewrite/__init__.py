@@ -72,7 +72,8 @@ def prepare(plan: Node, memory: int | None = None, *, skips_bad: bool = False) -
     from mrcore.plan.rewrite.json_columns import key_json_values
     from mrcore.plan.rewrite.row_counts import count_rows
 
-    if nodes.Scan in kinds and is_batch:  # for a stream it depends on the stored state; see code_like()
+    # For a stream, this depends on its stored state; see mrcore.dataflow.unbounded.resumed_streams.
+    if nodes.Scan in kinds and is_batch:
         from mrcore.plan.rewrite.line_tables import read_line_tables
 
         plan = read_line_tables(plan)
