@@ -200,7 +200,7 @@ def _is_job_file_name(name: bytes) -> bool:
 
 
 def _names(fd: int) -> list[bytes]:
-    """Returns the sorted names in an open directory, except placeholders for deleted files."""
+    """Returns the sorted names in an open directory, except placeholders for deleted files, such as ``.nfsXXXX``."""
     return sorted(os.fsencode(name) for name in os.listdir(fd) if not is_leftover(name))
 
 

@@ -152,7 +152,7 @@ class Replay(TimelineReader):
         self.workers.append(Worker(worker, self._timeline.workers[worker][0], self._timeline.last_ns))
 
     def on_worker_end(self, t_ns: int, worker: str, how: str, stamp: int) -> None:
-        """Ends the latest incarnation of a worker."""
+        """Records the end of the latest worker process with this name, adding one if its start was not logged."""
         alive = [process for process in self.workers if process.name == worker and process.end_ns < 0]
         if alive:
             alive[-1].end_ns = t_ns
@@ -198,11 +198,11 @@ class Replay(TimelineReader):
             stored_attempt.log = (log[0], log[1])
 
     def on_note(self, t_ns: int, attempt: history_timeline.Attempt | None, kind: str, text: str, stamp: int) -> None:
-        """Adds a note to its attempt."""
+        """Adds a user function's log message to its attempt, or to the job if ``attempt`` is None."""
         self.on_late_note(t_ns, "" if attempt is None else attempt.key, kind, text, stamp)
 
     def on_late_note(self, t_ns: int, key: str, kind: str, text: str, stamp: int) -> None:
-        """Adds a note to the latest attempt of that name, or else to the job."""
+        """Adds a user function's log message to the latest attempt named ``key``, or to the job if there is none."""
         self._latest.get(key, self).notes.append(Note(t_ns, kind, text, stamp))
 
     def _end_phases(self) -> None:
