@@ -48,7 +48,7 @@ class Sink(NamedTuple):
         return self.show_steps()
 
     def show_steps(self, *, is_whole: bool = False) -> str:
-        """Returns :attr:`steps`; ``is_whole`` is as for :func:`mrcore.plan.explain.show_chain`."""
+        """Returns the calls that built this sink, as text. A long chain is abbreviated unless ``is_whole`` is set."""
         from mrcore.plan.explain import show_chain
 
         if self.stream_end is None:
