@@ -98,7 +98,11 @@ class Attempt:
                     yield name, span_start_ns, span_end_ns
 
     def fetches(self) -> Iterator[tuple[str, int, int, int, bool, str]]:
-        """Yields the attempt's fetches as in :data:`mrcore.wire.cluster_fields.Fetches`, timed from the job's start."""
+        """Yields each of the attempt's fetches of remote input as (source, start, end, bytes, is_hedged, error).
+
+        Times are nanoseconds since the job began, clamped to the attempt. See
+        :data:`mrcore.wire.cluster_fields.Fetches`.
+        """
         fetches = self.ending.get("fetches")
         for fetch in fetches if isinstance(fetches, list | tuple) else ():
             match fetch:

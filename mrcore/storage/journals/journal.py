@@ -167,7 +167,7 @@ class Journal:
             self._generation.sync()
 
     def compact(self, snapshot: bytes, position: Position | None = None) -> None:
-        """Begins a new generation, in which ``snapshot`` replaces the records before a position.
+        """Starts a new journal file (a generation), in which ``snapshot`` replaces the records before a position.
 
         On return, all records appended before this call are durable. Any thread may call this. Other threads may append
         meanwhile, and wait only for a rename. Syncs wait until the compaction has ended. While it runs, the disk holds
@@ -197,7 +197,7 @@ class Journal:
                     (old if self._generation is new else new).close()
 
     def _switch(self, new: Generation, position: Position) -> None:
-        """Copies the records after ``position`` into a new generation, and renames it over the old one."""
+        """Copies the records after ``position`` into a new journal file, and renames it over the old one."""
         old = self._generation
         # Everything durable in the old generation must be durable in the new one before the rename.
         position = new.copy(old, position, self.path)
@@ -264,7 +264,7 @@ def _path(disk: Disk) -> bytes:
 
 
 def _open_existing(disk: Disk, salt: int) -> tuple[Generation, Recovery]:
-    """Replays an existing journal, upgrades it if needed, and returns its generation and its durable content."""
+    """Replays an existing journal, upgrades it if needed, and returns its open file and its durable content."""
     path = _path(disk)
     with reading(path):
         file = disk.open(NAME)

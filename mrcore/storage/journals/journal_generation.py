@@ -48,7 +48,7 @@ class Generation:
 
     @classmethod
     def create(cls, disk: Disk, number: int, salt: int, sequence: int, snapshot: bytes | None) -> Generation:
-        """Starts a generation in the file ``NEW`` and returns it. The caller must sync it before renaming it.
+        """Creates the next journal file as ``journal.new`` and returns it. The caller must sync it before renaming it.
 
         Args:
             disk: the directory.
@@ -73,7 +73,10 @@ class Generation:
 
     @property
     def needs_durability_marker(self) -> bool:
-        """Whether no batch marks the last record as durable yet, so that its corruption would look like a torn tail."""
+        """Whether the last record still needs a later batch that marks it as durable.
+
+        Without one, recovery would mistake corruption of that record for an incomplete last write.
+        """
         return self._recorded > self._declared_durable
 
     def write(self, records: Sequence[bytes]) -> None:
