@@ -103,7 +103,10 @@ def aggregate(
 
 
 def with_lists(results: Mapping[str, Any], *, implodes: bool) -> dict[str, Any]:
-    """Converts ``top_k()`` results of ``agg()`` to list aggregates. With ``implodes``, per-row results too."""
+    """Returns the output expressions of ``agg()``, with each ``top_k()`` turned into an aggregate that gives a list.
+
+    With ``implodes``, an expression without an aggregate, such as ``col("v")``, also becomes the list of its values.
+    """
     return {
         name: top_k_list(result) or (_implode_if_per_row(result) if implodes else result)
         for name, result in results.items()
@@ -195,7 +198,7 @@ def _with_optional_copies(sources: Mapping[str, str], row: dict[str, Any]) -> di
 
 
 def select_aggregated(rows: Rows, columns: Mapping[str, Any], *, keeps: bool) -> Rows:
-    """Implements ``select()`` and ``with_columns()`` for expressions with aggregates."""
+    """Implements ``select()``, or ``with_columns()`` if ``keeps`` is true, for expressions with aggregates."""
     (name, first), *others = columns.items()
     if not keeps and not others and isinstance(first, Reshaped):
         reshaped: Rows = getattr(rows.select(**{name: Expr(first.arguments[0])}), first.method)(**dict(first.option))
@@ -233,7 +236,10 @@ def where_aggregated(rows: Rows, condition: Expr) -> Rows:
 
 
 def _conjuncts(rows: Rows, condition: Expression) -> list[Expression]:
-    """Expands each operand of ``&`` separately, so that an empty selector does not remove the other conditions."""
+    """Splits a condition at each ``&``, and returns the terms with their column selectors expanded.
+
+    Each term is expanded separately, so that a selector that matches no column does not remove the other terms.
+    """
     if isinstance(condition, Call) and condition.operation == "and":
         return [part for operand in condition.arguments for part in _conjuncts(rows, operand)]
     return expressions_of("filter", rows.plan, [Expr(condition, EACH)])
@@ -246,7 +252,10 @@ def _is_same_for_all_rows(expression: Any) -> bool:
 
 
 def _with_windows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dict[str, Any], list[str]]:
-    """Imports and calls :func:`mrcore.dataflow.methods.window_columns.with_windows`."""
+    """Adds a temporary column for each window function and aggregate in ``expressions``.
+
+    Returns the extended rows, the expressions rewritten to read the new columns, and the original column names.
+    """
     from mrcore.dataflow.methods.window_columns import with_windows  # plain aggregations do not need it
 
     return with_windows(rows, expressions)

@@ -143,7 +143,7 @@ def join_asof(
 
 
 def _join_live_versions(left: Rows, right: Rows, step: SingleJoin, flag: str) -> Rows:
-    """Returns a join in which a row whose match is a deletion gets nulls.
+    """Returns an as-of join that gives nulls if the matching right row is a deletion, marked by the column ``flag``.
 
     No expression can set nested values to null, so this takes two joins. The first fetches the delete flag of each
     row's match. The second has that flag in its key and joins only non-deletions, so flagged rows match nothing.
