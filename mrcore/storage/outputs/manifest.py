@@ -72,7 +72,7 @@ def parse_parts(data: bytes) -> list[Part] | None:
 
 
 def read_verb(path: bytes) -> str | None:
-    """Returns the verb of the job that a manifest describes; None if it names none."""
+    """Returns the command of the job that a manifest describes, such as ``wordcount``; None if it names none."""
     return _read(path, lambda manifest: str(manifest["job"]["verb"]))
 
 

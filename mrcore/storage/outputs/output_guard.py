@@ -135,7 +135,10 @@ def _describe_kind(kind: Kind, is_running: bool) -> str:
 
 
 def _kind_of(folder: bytes) -> Kind | None:
-    """Returns the role of a directory according to its marker files, or None if it has none."""
+    """Returns whether a directory is a stream's ``output``, its ``state`` or a ``view``, or None for any other.
+
+    The marker files in the directory decide.
+    """
     for name, kind in _MARKERS.items():
         with contextlib.suppress(OSError, InputError):
             marker = os.path.join(folder, name)
@@ -162,7 +165,10 @@ def _is_running(folder: bytes, kind: Kind) -> bool:
 
 
 def _marked_below(top: bytes) -> Iterator[bytes]:
-    """Yields the directories in the tree ``top`` that have a marker file, searching up to ``ENTRIES_MAX`` entries."""
+    """Yields the directories under ``top`` that have a stream's or view's marker file, such as ``_stream``.
+
+    The search is breadth-first, and stops after ``ENTRIES_MAX`` entries.
+    """
     queue = collections.deque([top])
     entries_left = ENTRIES_MAX
     while queue:
