@@ -47,7 +47,7 @@ def check_bounded(method: str, plan: Node, remedy: str) -> None:
 
 
 def with_values_mapped(plan: Node, function: Any, flattens: bool) -> Node:
-    """Implements :meth:`mrcore.Dataset.map_values` and :meth:`mrcore.Dataset.flat_map_values`."""
+    """Returns the plan node of ``map_values(function)``, or of ``flat_map_values(function)`` if ``flattens`` is set."""
     from mrcore.engine.functions.pair_functions import FlatMapValues, MapValues, count_values
 
     step = FlatMapValues if flattens else MapValues
@@ -119,7 +119,10 @@ def aggregate_of(function: Any) -> Any:
 
 
 def only_value(method: str, results: Sequence[Any], default: Any) -> Any:
-    """Returns the single result of a :func:`reduced` plan, or else ``default``. Raises if that is ``...``."""
+    """Returns the value that a reduction of all elements has produced, or ``default`` if the dataset was empty.
+
+    A ``default`` of ``...`` means that the user gave none, so an empty dataset raises ``UsageError``.
+    """
     if not results and default is ...:
         raise UsageError(f"{method}() of an empty dataset has no result: pass default=None, or another default value")
     return results[0] if results else default

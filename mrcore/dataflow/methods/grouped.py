@@ -484,9 +484,10 @@ def are_plain_aggregates(plan: Node, results: dict[str, Any]) -> bool:
 
 
 def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowAggregate, ...]]:
-    """Type-checks aggregate objects. Returns the plan with the input columns that they need, and their plan form.
+    """Type-checks aggregate objects such as ``mr.sum("v")``, given by output name, and converts them for a plan.
 
-    It raises the errors of :meth:`Grouped.agg`.
+    Returns ``plan`` with the input columns that they need, and a ``RowAggregate`` for each. It raises the errors of
+    :meth:`Grouped.agg`.
     """
     row_aggregates = [_to_row_aggregate(name, aggregate) for name, aggregate in results.items()]
     plan = with_field_columns(plan, [column for aggregate in row_aggregates for column in aggregate.columns])

@@ -311,10 +311,13 @@ def _is_plain(name: str) -> bool:
 
 
 def _fit_to_message_form(dataset: Dataset[Any], form: MessageForm) -> tuple[Dataset[Any], MessageForm]:
-    """Adapts a dataset and a message layout to each other. Returns the dataset to stage, and the final layout.
+    """Checks that a dataset has the columns for the key and the value of the Kafka message layout ``form``.
+
+    Returns the dataset, converted to rows if the layout needs them, and the layout, completed with the column that
+    holds the value of text messages.
 
     Raises:
-        UsageError: the elements do not have the columns that the form needs.
+        UsageError: the elements do not have the columns that the layout needs.
     """
     from mrcore.connectors.kafka.outgoing import DELETE, MessageForm, value_of
     from mrcore.dataflow.expr.selection import unknown_schema_error
@@ -351,7 +354,10 @@ def _fit_to_message_form(dataset: Dataset[Any], form: MessageForm) -> tuple[Data
 
 
 def _staged_format(dataset: Dataset[Any], form: MessageForm) -> SinkFormat:
-    """Returns the staging format from which messages can be built without another conversion."""
+    """Returns the intermediate format, ``jsonl`` or ``csv``, in which the engine passes rows to the Kafka sink.
+
+    It is chosen so that the sink can build its messages without another conversion.
+    """
     if form.encode is not None:  # CSV preserves NaN, but only JSON distinguishes 1 from "1" in a column of mixed types
         return "jsonl" if any(column.type == "json" for column in columns_of(dataset.plan) or ()) else "csv"
     return "jsonl" if form.format == "jsonl" or form.text_column is not None else "csv"

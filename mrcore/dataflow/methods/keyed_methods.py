@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 
 def process(rows: Node, by: Sequence[str], function: Any, schema: Any, ttl: Any, name: Any) -> Node:
-    """Implements :meth:`mrcore.dataflow.methods.grouped.Grouped.process`."""
+    """Validates the arguments of ``group_by().process()``, and returns the plan that runs ``function`` on each key."""
     if isinstance(function, type) and issubclass(function, KeyedProcess):
         raise UsageError(f"process() needs an instance, got the class: write {function.__name__}()")
     if not isinstance(function, KeyedProcess):
@@ -249,7 +249,10 @@ def _timed_by(rows: Dataset[Any], column: str) -> Node:
 
 
 def late_rows(rows: Dataset[Any]) -> Dataset[Any]:
-    """Implements :meth:`mrcore.Dataset.late`."""
+    """Implements :meth:`mrcore.Dataset.late`: returns the rows that arrive behind the watermark.
+
+    After ``process()`` or a join by time, these are the late rows of that operator's inputs.
+    """
     dataset_class = type(rows)
     origins = timed_origins(rows.plan)
     if len(origins) == 1 and isinstance(origins[0], nodes.Keyed):
