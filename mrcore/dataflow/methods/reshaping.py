@@ -35,7 +35,7 @@ def pivoted(rows: Rows, on: Any, index: Any, values: Any, function: str | None) 
         raise UsageError(
             f"pivot() needs one column whose values become the new columns, and index= or values=; {functions}"
         )
-    # type-check first, so that an error names the user's column and is raised before any job runs.
+    # Check the types first, so that an error names the user's column and is raised before any job runs.
     if function in ("sum", "mean", "median"):
         rows.select([getattr(column(value_column), function)() for value_column in value_columns])
     count = new_name(rows, "rows")
@@ -107,7 +107,8 @@ def _fields_of(rows: Rows, name: str) -> dict[str, Expr]:
     schema_fields = [field for field in schema.inner if field.path[:-1] == (name,)]
     dotted = {field.path[-1]: column(field.name) for field in schema_fields if not is_ambiguous(rows.plan, field)}
     keys = [field.path[-1] for field in schema_fields]
-    # The schema omits fields after a projection, and fields whose dotted name is, or was in the input, a column name.
+    # The schema may not list all fields. It omits them after a projection. It also omits a field whose dotted name,
+    # such as "user.name", is the name of a column here or in the input.
     origin = schema.field(name).lineage.first
     dotted_names = [
         other.name for other in (*schema.columns, *getattr(origin.source, "columns", ())) if "." in other.name

@@ -152,7 +152,11 @@ def by_position(rows: Rows, name: str) -> Rows:
 
 
 def per_partition(rows: Rows, keys: Iterable[str], purpose: object, change: Callable[[Rows], Rows]) -> Rows:
-    """Applies steps that process each partition separately; see :func:`mrcore.plan.partition_wise.partition_wise`."""
+    """Returns ``change(rows)``, marked so that the optimizer may push a filter on ``keys`` below those steps.
+
+    ``change`` must process each group of rows with equal ``keys`` independently. ``purpose`` is any value that
+    distinguishes calls which add different steps to the same rows.
+    """
     dataset = type(rows)
     return dataset(partition_wise(rows.plan, keys, purpose, lambda begin: change(dataset(begin)).plan))
 

@@ -61,7 +61,10 @@ def described(rows: Dataset[Any], percentiles: Any, executor: Executor | None) -
 
 
 def described_columns(rows: Dataset[Any]) -> list[Column]:
-    """Returns the columns, with ``numbers`` set even if their first numbers come after the inference sample."""
+    """Returns the columns for ``describe()``, with ``numbers`` set on each text column that holds numbers.
+
+    This includes sparse columns, whose first numbers come after the rows that schema inference sampled.
+    """
     columns = columns_of(rows.plan) or ()
     sparse = with_later_numbers(schema_of(rows.plan) or NO_COLUMNS, [field.name for field in columns])
     return [sparse.get(field.name, field) for field in columns]
