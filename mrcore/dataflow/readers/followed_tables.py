@@ -90,7 +90,11 @@ class InferredTable:
         self._kept: KeptSchema | None = None
 
     def dataset(self) -> Dataset[Any]:
-        """Returns the dataset, or a ``Deferred`` if its columns may depend on a state that is not known yet."""
+        """Returns the dataset of the followed files, or a ``Deferred`` proxy that plans it once the state is known.
+
+        The proxy is needed if the state of the stream may have other columns than inference gives now: one of the
+        user's streams has saved a different schema for these files, or the files are empty.
+        """
         if (state := _STATE.get()) is not None:
             return self._read(state)
         inferred = self._inferred
@@ -108,7 +112,10 @@ class InferredTable:
         return self.deferred()
 
     def deferred(self) -> Dataset[Any]:
-        """Returns a ``Deferred`` unless the state is known. Another machine may have saved a schema in the state."""
+        """Returns the dataset if the stream's state is known, and otherwise a ``Deferred`` proxy that waits for it.
+
+        The inferred schema is not enough, because another machine may have saved a different one in the state.
+        """
         if (state := _STATE.get()) is not None:
             return self._read(state)
         deferred: Any = Deferred(self._read)

@@ -106,7 +106,7 @@ def listen(
 
 
 def _node(listener: Listener, form: str, schema: Schema | None) -> Node:
-    """Returns the plan node that follows a listener's spool as text, CSV or JSON lines."""
+    """Returns the plan node that follows the directory in which a listener stores its lines, in the format ``form``."""
     import msgspec
 
     from mrcore.formats.csv.csv_dialect import CsvOptions

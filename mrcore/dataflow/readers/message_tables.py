@@ -50,7 +50,10 @@ class MessageTable:
         self._paths.reader = "table"
 
     def dataset(self, schema: Any, types: Any, *, follow: bool) -> Dataset[dict[str, Any]]:
-        """Returns the dataset, or a ``Deferred`` for a stream whose columns are inferred."""
+        """Returns the dataset of the messages.
+
+        For a stream with inferred columns, it may be a ``Deferred`` proxy, which is planned once the state is known.
+        """
         declared_types = {**self._key_types, **({} if types is None else types_translated(types))}
         declared_schema = schema if isinstance(schema, str | bytes | os.PathLike | None) else types_translated(schema)
         if self._format.name == "text" and declared_schema is not None:
