@@ -218,7 +218,10 @@ def _read_csv(
 
 
 def _dates_in(table: Any, columns: Sequence[Any]) -> list[str]:
-    """Returns a type per column: ``date`` or ``timestamp`` if its sampled text has that form in digits, or ``""``."""
+    """Detects the text columns whose sampled values are all dates or timestamps in digits, such as ``2026-01-31``.
+
+    Returns ``date``, ``timestamp`` or ``""`` for each of ``columns``.
+    """
     from mrcore.formats.discovery.inputs import find_inputs
     from mrcore.formats.schemas.column_sample import texts_of
 

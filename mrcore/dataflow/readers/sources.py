@@ -593,7 +593,8 @@ def _columnar(paths: Paths, name: str, schema: Schema | None, **options: Any) ->
     from mrcore.plan.tables import columnar_table
 
     form = columnar_form(name, **options)
-    # A stream's state saves these arguments. Earlier releases saved none, so the defaults must be saved as none.
+    # A stream's state saves these arguments. Omit them if all are defaults, to match the states of earlier releases,
+    # which saved none.
     format_options = {} if form == columnar_form(name) else options
     infer = functools.partial(
         columnar_table, form=form, find=find_columns, schema=_schema_argument(schema), may_grow=paths.is_followed

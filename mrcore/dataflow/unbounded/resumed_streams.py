@@ -109,7 +109,10 @@ def _without_zero_grace(node: Node) -> Node:
 
 
 def _with_begun_form(sink: Sink, output: Output) -> Sink:
-    """Restores a sink's original output form: rows staged as CSV, or fields of nested values written as text."""
+    """Rewrites a resumed stream's sink to keep the encoding that ``output``, its saved description, records.
+
+    Rows that were passed to the sink as CSV stay CSV, and fields of nested values that were written as text stay text.
+    """
     end = sink.end
     if isinstance(end, Write) and end.columns and end.format == "elements" and output.form == "csv":
         return sink._replace(end=replace(end, format="csv"))
@@ -130,7 +133,7 @@ def code_of(sinks: Sequence[Sink], identity: Identity | None, *, is_upgrade: boo
         UsageError: the plan has a step that streams do not support.
     """
     ends: list[Node] = [sink.end for sink in sinks]
-    # Otherwise the saved stream read raw text, and its functions counted bytes.
+    # Read lines as rows, unless the saved stream read raw text, whose functions counted bytes.
     if identity is None or any(source.rows for source in identity.program.sources):
         ends = [read_line_tables(end) for end in ends]
     if identity is None:
@@ -213,7 +216,7 @@ def _with_begun_columns(sinks: Sequence[Sink], state: bytes, identity: Identity,
     changed = changed_column(sinks[0].end, columns) or next(iter(added), None)
     if changed is None:
         return sinks
-    # This fails for a different program, which the state check rejects later.
+    # The rewrite fails if the user's program has changed. The check of the state reports that later.
     with contextlib.suppress(UsageError, KeyError):
         parses = (identity.began or identity.version) >= _PARSES_SINCE
         rewritten = [
