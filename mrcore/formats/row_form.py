@@ -27,7 +27,7 @@ WIDE_TYPES = frozenset([*WIDE_DECIMALS, "uint64", "uuid"])
 
 
 def is_native_type(kind: str) -> bool:
-    """Whether the kernels can carry values of this type without loss, either directly or encoded as cells."""
+    """Whether the kernels can carry values of this type without loss, either directly or as encoded bytes (cells)."""
     return kind in PLAIN_TYPES or is_cell(kind)
 
 
@@ -101,9 +101,9 @@ class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
 
 
 def logical_column(column: Column) -> Column:
-    """Returns the column with its user-visible type in place of an internal cell type, if it has one.
+    """Returns the column with its user-visible type, if its type names the kernels' internal binary encoding.
 
-    See :mod:`mrcore.kernels.values.cell_types`.
+    Other columns are returned unchanged. See :mod:`mrcore.kernels.values.cell_types`.
     """
     return msgspec.structs.replace(column, type=logical_type(column.type)) if is_cell(column.type) else column
 

@@ -94,9 +94,10 @@ def _check_view_arguments(plan: Node, folder: bytes, name: str | None) -> None:
 
 
 def _stream_of(cut: Cut, name: str | None, folder: bytes) -> Joined:
-    """Returns the view of the cut's stream that the batch result will be merged with.
+    """Returns the stream's view that the batch result will be merged with, and the position at which they meet.
 
-    It is selected by ``name``. A view that already feeds ``folder`` is preferred.
+    ``cut`` is the result of ``stream.cut()``: the stream's source offsets at the end of an epoch. If the stream has
+    several views, ``name`` selects one, and a view that already feeds ``folder`` is preferred.
     """
     views = [(view_path, notes_of(view_path, cut.stream)) for view_path in cut.views]
     named = [view for view in views if name in (None, view[1].name)]

@@ -57,7 +57,11 @@ def _dictionary_addresses(array: Any) -> tuple[int, ...]:
 
 
 def native_type(kind: str) -> str:
-    """Returns the type that native code uses for a column. Wide values not encoded as cells are text, like JSON."""
+    """Returns the type that native code uses for a column of type ``kind``.
+
+    Plain types and the kernels' binary encodings (cells) are unchanged. Any other type, such as an unencoded UUID, is
+    held as text, under the type ``json``.
+    """
     return kind if kind in PLAIN_TYPES or is_cell(kind) else "json"
 
 
@@ -196,7 +200,10 @@ def wide_text(array: Any) -> Any:
 
 
 def native_array(array: Any, kind: str) -> Any:
-    """Prepares a result of :func:`typed_array` for native code, by converting JSON and wide values to text."""
+    """Prepares an array for native code: JSON values, large decimals, uint64 and UUIDs are converted to text.
+
+    The array must already have been cast to the column type ``kind`` by :func:`typed_array`.
+    """
     if kind == "json":
         return json_array(array)
     return wide_text(array) if kind in WIDE_TYPES else array
