@@ -35,7 +35,7 @@ class _NoLayoutError(Exception):
 
 @functools.lru_cache(1024)
 def layout_of(arrow_type: Any) -> Layout | None:
-    """Returns the layout that encodes an Arrow type as cells, or None for unsupported types such as unions."""
+    """Returns the layout of an Arrow type in the kernels' binary encoding, or None for types such as unions."""
     try:
         return _layout_of(arrow_type, 0)
     except _NoLayoutError:
@@ -43,7 +43,7 @@ def layout_of(arrow_type: Any) -> Layout | None:
 
 
 def _layout_of(kind: Any, depth: int) -> Layout:
-    """Builds the cell layout of an Arrow type recursively. Raises ``_NoLayoutError`` if the type is unsupported."""
+    """Builds the layout of an Arrow type in the kernels' binary encoding, or raises ``_NoLayoutError``."""
     arrow = import_pyarrow()
     types = arrow.types
     if depth > DEPTH_MAX:
@@ -64,7 +64,7 @@ def _layout_of(kind: Any, depth: int) -> Layout:
 
 
 def _leaf_layout(types: Any, kind: Any) -> Layout:
-    """Returns the cell layout of a non-nested Arrow type. Raises ``_NoLayoutError`` if the type is unsupported."""
+    """Returns the layout of a non-nested Arrow type in the kernels' binary encoding, or raises ``_NoLayoutError``."""
     if str(kind) in _TEXTS:
         return Layout(_TEXTS[str(kind)])
     if types.is_null(kind) or types.is_boolean(kind):
@@ -88,7 +88,7 @@ def _leaf_layout(types: Any, kind: Any) -> Layout:
 
 
 def type_of_layout(layout: Layout) -> Any:
-    """Returns the most common of the Arrow types that have this cell layout."""
+    """Returns the most common of the Arrow types that have this layout in the kernels' binary encoding."""
     arrow = import_pyarrow()
     bits = 8 * layout.width
     if layout.kind == "list" and layout.children[0].kind == "pair":
@@ -112,8 +112,8 @@ def type_of_layout(layout: Layout) -> Any:
 def inferred_type(arrow_type: Any) -> Any:
     """Returns the type that pyarrow would infer after converting values of this type to Python objects.
 
-    Returns None if the type has no cell layout, or if the objects depend on whether pandas is installed. pyarrow would
-    reject maps and derive the precision of decimals from their values, so both get types that always fit.
+    Returns None if the kernels cannot encode the type, or if the objects depend on whether pandas is installed. pyarrow
+    would reject maps and derive the precision of decimals from their values, so both get types that always fit.
     """
     layout = layout_of(arrow_type)
     if layout is None or any(node.unit == "ns" for node in layout.nodes()):
@@ -149,7 +149,7 @@ def _address(buffer: Any) -> int:
 
 
 def cells_of(array: Any, layout: Layout, *, checks_values: bool) -> Any:
-    """Encodes each value of an array as a cell with this layout, and returns a ``large_binary`` array.
+    """Converts each value of an array to a cell, the kernels' binary encoding, and returns a ``large_binary`` array.
 
     Args:
         checks_values: require text to be UTF-8, and times to be in the years 1 to 9999.
@@ -179,7 +179,10 @@ def _without_dictionaries(kind: Any) -> Any:
 
 
 def _sources(array: Any) -> Iterator[tuple[int, ...]]:
-    """Yields the fields of ``mr_arrow_source`` for an array, and for all arrays inside it."""
+    """Yields the buffer addresses and sizes of an array, and of all arrays nested in it, in preorder.
+
+    Each tuple has the fields of the C struct ``mr_arrow_source``.
+    """
     # view() would unwrap extension types at any depth, but it gives null arrays a wrong length.
     array = getattr(array, "storage", array)
     kind = array.type
@@ -195,10 +198,10 @@ def _sources(array: Any) -> Iterator[tuple[int, ...]]:
 
 
 def column_cells(array: Any, kind: str) -> Any:
-    """Encodes a nested or wide column as a ``large_binary`` array of cells.
+    """Converts a nested or wide column to a ``large_binary`` array of cells, the kernels' binary encoding of values.
 
-    Returns None if the array's type does not match ``kind``. A wide array must have the plain Arrow type of its column.
-    Checks the values and raises like :func:`cells_of`.
+    Returns None if the array's type does not match ``kind``. A wide array (large decimals, uint64 or UUIDs) must have
+    the default Arrow type of its column. Checks the values and raises like :func:`cells_of`.
     """
     arrow = import_pyarrow()
     if array.null_count == len(array):
@@ -222,7 +225,9 @@ def _binary_array(kind: Any, rows: int, buffers: tuple[Any, ...]) -> Any:
 
 
 def array_of_cells(binary: Any, target_type: Any) -> Any:
-    """Decodes a ``binary`` array of cells into an array of ``target_type``, which must contain no dictionaries.
+    """Decodes a ``binary`` array of cells, the kernels' encoding of values, into an array of ``target_type``.
+
+    That type must contain no dictionaries.
 
     Raises:
         CorruptionError: a cell is corrupt, or the length of a list differs from the fixed size of its type.
@@ -274,7 +279,10 @@ def array_of_json(binary: Any, target_type: Any) -> Any:
 
 
 def array_of_wide_cells(binary: Any, kind: str, target_type: Any) -> Any:
-    """Decodes wide decimal, uint64 or UUID cells into an array. Returns None if Python must convert them instead."""
+    """Decodes large decimals, uint64 or UUIDs from the kernels' binary encoding into an array of ``target_type``.
+
+    Returns None if Python must convert them instead.
+    """
     arrow = import_pyarrow()
     if logical_type(kind) == "uuid":
         return array_of_cells(binary, target_type) if target_type == arrow.uuid() else None

@@ -72,7 +72,7 @@ def transform_batch_leaves(batch: Any, changes: Changes) -> Any:
 
 
 def transform_schema_leaves(schema: Any, changes: Changes) -> Any:
-    """Returns the schema of the batches that :func:`transform_batch_leaves` returns."""
+    """Returns the schema that results from applying each function in ``changes`` to the leaf array at its path."""
     arrow = import_pyarrow()
     fields = [
         field.with_type(_transform_array_leaves(arrow.nulls(0, field.type), (field.name,), changes).type)

@@ -108,7 +108,7 @@ def type_of_array(types: Any, kind: Any) -> str:
 
 
 def narrow_type(kind: str) -> str:
-    """Returns the 64-bit counterpart of a wide column type. Returns other types unchanged."""
+    """Returns the 64-bit counterpart of a wide type, as ``decimal(2)`` for ``decimal(38,2)``. Others are unchanged."""
     return _NARROW.get(kind, kind)
 
 
@@ -171,7 +171,7 @@ def is_text_if_plain(kind: str) -> bool:
 
 
 def is_text_in_output(column: Column) -> bool:
-    """Whether a nested or a wide column is written to Parquet and Arrow as text."""
+    """Whether Parquet and Arrow output has text for a column of nested values, UUIDs or large decimals."""
     if has_own_type(column):
         return False
     return is_text_if_plain(column.type) if column.arrow == PLAIN else column.type == "json"
