@@ -133,7 +133,10 @@ def output_array(array: Any, kernel_type: str, column: Column, target_type: Any)
 
 
 def _converted_natively(array: Any, kernel_type: str, target_type: Any) -> Any:
-    """Converts cells or JSON text to an array in native code. Returns None if the caller must fall back to Python."""
+    """Converts JSON text, or values in the kernels' binary encoding, to an array of ``target_type`` in native code.
+
+    Returns None if the caller must fall back to Python.
+    """
     if is_wide_cell(kernel_type):
         return array_of_wide_cells(array, kernel_type, target_type)
     if not is_nested(kernel_type):

@@ -167,8 +167,9 @@ class TableWriter:
     def add(self, columns: Columns) -> None:
         """Appends a native batch of rows.
 
-        The columns have the types from :func:`cell_type`, except that cells or JSON may replace ``binary``. The output
-        depends neither on batch boundaries nor on which of these representations a value has.
+        The columns have the types from :func:`cell_type`, except that a ``binary`` column may instead hold JSON or
+        cells (the kernels' encoding of nested and wide values). The output depends neither on batch boundaries nor on
+        which of these representations a value has.
         """
         added = 0
         while added < columns.rows:

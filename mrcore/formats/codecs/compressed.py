@@ -148,7 +148,7 @@ def compression_of(path: bytes, head: bytes) -> str:
         packing = packing_of(path, head)
     except InputError:
         return ""
-    # Its magic bytes are too common in binary records.
+    # The magic bytes of lzma are too common in binary records, so its suffix is required too.
     if kind_of(packing) == "lzma" and _format_by_suffix(path) != "lzma":
         return ""
     return "" if packing in UNICODE or (packing == "gzip" and head[2:3] != b"\x08") else packing
