@@ -3,8 +3,8 @@
 They reach a writer in one of four forms:
 
 * **Stored.** A column that is only copied from a file to the output is read as ints if it holds timestamps, and
-otherwise as bytes: the cell encoding of its output type. Python steps and streams treat these bytes as opaque. The few
-types with no cell encoding, such as intervals and empty structs, use MessagePack of Arrow's raw values.
+  otherwise as bytes: the cell encoding of its output type. Python steps and streams treat these bytes as opaque. The
+  few types with no cell encoding, such as intervals and empty structs, use MessagePack of Arrow's raw values.
 * **Cells** of a type that the plan knows (:mod:`mrcore.kernels.values.cell_types`).
 * **JSON text**, which the kernels use for values from JSON files and for lists that they build from text.
 * **Pickled** objects from Python steps (:class:`mrcore.engine.functions.row_functions.TableLine`).
