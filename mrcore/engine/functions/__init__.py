@@ -68,6 +68,7 @@ def _explode(explode: row_spec.Explode) -> Step:
 
 
 def _lookup(lookup: row_spec.Lookup) -> Step:
+    """Returns the Python step of a hash table lookup: a runtime filter keeps every row, and a join raises."""
     from mrcore.engine.functions.operator_functions import native_only, unfiltered
     from mrcore.kernels.join.lookup import FILTER
 

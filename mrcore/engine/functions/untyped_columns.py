@@ -69,7 +69,10 @@ class UntypedGroups:
         self._encoders = [part.encode for part in self._parts if part.columns]
 
     def encode(self, row: Row, number: int, cells: tuple[Any, ...]) -> tuple[Any, ...]:
-        """Returns ``cells`` followed by a row's values for the hidden columns. ``number`` increases in input order."""
+        """Returns the tuple ``cells`` extended by a row's key and values, encoded for the grouping kernel.
+
+        ``number`` is the row's sequence number, which increases in input order.
+        """
         # A single string, the most common key, can be decoded from its bytes and needs no pickle.
         if type(text := row.get(self._single)) is str:
             cells += _STRING + text.encode(), None

@@ -91,7 +91,11 @@ class SortBuffer(EventQueue):
 
     @property
     def is_full(self) -> bool:
-        """Whether it would soon spill, and has grown enough since the last release for another one to be worth it."""
+        """Whether the buffer should release its events early.
+
+        That is so if it has reached 3/4 of the size at which it spills, and has grown by at least 1/4 of that size
+        since the last release.
+        """
         size = self.size
         return 4 * size >= 3 * self._spill_threshold and 4 * (size - self._size_kept) >= self._spill_threshold
 
