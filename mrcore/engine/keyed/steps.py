@@ -63,7 +63,7 @@ class KeyedStep(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def results(self) -> tuple[Column, ...]:
-        """The columns of the left side, those of the right one under the names of :func:`right_name`, and ``ADDED``."""
+        """The output columns: the left side's, the right side's under hidden names, then event time and order."""
         right = [Column(right_name(column.name), column.type) for side in self.sides[1:] for column in side.columns]
         return (*self.sides[LEFT].columns, *right, *ADDED)
 
@@ -109,7 +109,11 @@ class Process(KeyedStep, frozen=True, tag="process"):
         return "process"
 
     def describe_state(self) -> dict[str, str]:
-        """Omits the input columns, which may change, because only the rows within ``disorder`` are stored."""
+        """Returns the properties that an upgraded program must match to take over this step's state.
+
+        The input columns are omitted and may change, because only the rows that still wait for the watermark are
+        stored.
+        """
         properties = super().describe_state()
         del properties["the columns of its rows"]
         return properties

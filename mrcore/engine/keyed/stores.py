@@ -303,7 +303,7 @@ class JoinRows(Store):
         return self.rows.expired
 
     def advance(self, watermark: int) -> None:
-        """Drops the slices and the runs that no event after a watermark needs."""
+        """Drops the buffered join rows, in memory and in run files, that no event after the watermark can match."""
         self.rows.advance(watermark)
         if expired := [run for run in self._runs if run.rows.last_time < self.rows.expired]:
             self._runs = [run for run in self._runs if run not in expired]
@@ -316,7 +316,7 @@ class JoinRows(Store):
         return count if count >= JOIN_RUNS_MIN else 0
 
     def _drop_slice(self) -> None:
-        """Spills the oldest in-memory slice of rows and frees it. The kernel calls this when its memory is full."""
+        """Spills the oldest chunk of in-memory rows and frees it. The kernel calls this when its memory is full."""
         self._spill(*self.rows.take_unsaved(of_oldest=True))
         self.rows.drop_oldest()
 

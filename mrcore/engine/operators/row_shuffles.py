@@ -211,7 +211,7 @@ class SortMergeJoin(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag=
 
 
 def cells_among(columns: Iterable[Column]) -> tuple[tuple[str, str], ...]:
-    """Returns the names and types of the binary-encoded (cell) columns, for a :class:`ShuffleKey`."""
+    """Returns the names and types of the columns whose nested, JSON, 128-bit or UUID values are stored as bytes."""
     return tuple([(column.name, column.type) for column in columns if is_cell(column.type)])
 
 
