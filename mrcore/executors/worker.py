@@ -81,7 +81,7 @@ class Worker:
         os.register_at_fork(before=self._note_fork, after_in_child=self._detach)
 
     def serve(self) -> None:
-        """Handles job assignments and questions until the parent closes its end of the socket pair."""
+        """Handles job assignments and other requests until the parent closes its end of the socket pair."""
         frames = FrameDecoder()
         while data := self._receive():
             for payload in frames.feed(data):
@@ -99,7 +99,7 @@ class Worker:
         return data
 
     def _answer(self, payload: bytes) -> bool:
-        """Preloads modules, creates the requested clones, and then sends the answer if one is expected.
+        """Serves a request: preloads modules, forks new workers (clones), and sends the answer if one is expected.
 
         Returns True in the original process and False in a new clone.
         """
@@ -154,7 +154,7 @@ class Worker:
         load_module(name)
 
     def _become_clone(self, mark: str, control: int, page: int) -> None:
-        """Initializes a new clone with its own control socket, record page and environment marker."""
+        """Initializes a newly forked worker with its own control socket, shared memory page and environment marker."""
         self._control.close()
         self._control = socket.socket(fileno=control)
         self._page = _map_page(page)
@@ -267,7 +267,7 @@ def _is_ours(handler: object) -> bool:
 
 
 def _map_page(fd: int) -> RecordPage:
-    """Maps the shared record page from ``fd``, closes the descriptor and returns the page."""
+    """Maps and returns the shared memory that shows the parent the current input record, and closes ``fd``."""
     page = RecordPage(mmap.mmap(fd, RECORD_PAGE_BYTES))
     os.close(fd)
     return page

@@ -231,7 +231,7 @@ class WorkerProcess:
             _kill_marked(self._channel.mark)
 
     def kill_clone(self, channel: WorkerChannel) -> None:
-        """Kills any clone that this worker created but had not reported yet. The worker must already be dead.
+        """Kills any worker (clone) that this worker forked but had not reported yet. This worker must be dead.
 
         Args:
             channel: the channel of the first unreported clone.
@@ -306,7 +306,10 @@ def shown_signal(number: int) -> str:
 
 
 def _memory_file() -> int:
-    """Creates a shareable memory file for the record page. Returns its descriptor, or -1 if memfd is unavailable."""
+    """Creates the memory file through which a worker shows its parent the current input record.
+
+    Returns its descriptor, or -1 if memfd is unavailable.
+    """
     try:
         fd = memfd_create("mrcore-record")
     except OSError:
