@@ -336,7 +336,7 @@ class Dispatcher:
         session = self._registered_session(action.worker)
         if session is not None and (keys := self.holdings.keys(action.running)):
             self._send_messages(session, [wire.HeldKeys(session.generation, keys)])
-            # Let readers retry that failed while the worker was away or lacked the keys.
+            # Some readers may have failed while the worker was away or lacked the keys. Let them retry.
             self._announce_addresses(action.worker)
         for job in action.others:
             self.holdings.end(job)

@@ -36,7 +36,7 @@ class EarlyStarts:
         self._workers: set[str] = set()
 
     def wait(self, actions: Sequence[action_types.Action]) -> None:
-        """Blocks early starts that would overtake ``actions``, whose records are being written."""
+        """Records that ``actions`` wait for the journal, so that no attempt that depends on them starts before them."""
         for action in actions:
             self._block_dependents(action)
 
@@ -46,7 +46,7 @@ class EarlyStarts:
         self._workers.clear()
 
     def _block_dependents(self, action: action_types.Action) -> None:
-        """Blocks early starts for the job or worker of a pending action, if starts must not overtake it."""
+        """Makes new attempts of a job or on a worker wait for the journal, if they must not overtake ``action``."""
         if isinstance(action, action_types.AppendJournal):
             if isinstance(action.record, JobAdmitted):
                 self._jobs.add(action.record.job)

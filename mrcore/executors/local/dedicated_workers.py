@@ -1,8 +1,8 @@
 """Supplies worker processes for work that is not a batch job, such as a stream. They are never reused.
 
-These workers come from a separate pool. The template process of the pool for jobs may be a fork of the program, whose
-clones cannot run user code, and it exits when jobs leave it idle. Here the template stays alive, so a lost worker is
-replaced in milliseconds.
+Workers are forked from a *template* process, which has already imported the engine. These workers have a separate pool,
+because the template for batch jobs is unsuitable: it exits when it is idle, and it may be a fork of the program, whose
+copies cannot run user code. Here the template stays alive, so a lost worker is replaced in milliseconds.
 """
 
 from __future__ import annotations
@@ -65,11 +65,12 @@ class DedicatedWorkers:
         raise failure
 
     def _take_from_pool(self) -> WorkerProcess:
+        """Returns a new worker, first restarting the template process, from which workers are forked, if needed."""
         self._pool.start_template(self._environment, self._modules)  # the previous template may have been killed
         return self._pool.take(self._environment, fresh=False)
 
     def close(self) -> None:
-        """Shuts down the pool and its template process."""
+        """Shuts down the pool, including the template process from which workers are forked."""
         self._pool.loop.close()
 
 

@@ -29,7 +29,7 @@ _STAT_FILES_MAX = 100  # the input size is estimated from at most this many file
 
 
 def start_for_native(paths: Sequence[str | bytes], workers: int | None = None) -> None:
-    """Spawns workers for a native job on these files, if it will need some and cannot fork them."""
+    """Spawns workers early for a job without user functions, unless it needs none or they can be forked later."""
     if workers == 0:
         return
     size = _size_of(paths)
@@ -42,7 +42,9 @@ def start_for_native(paths: Sequence[str | bytes], workers: int | None = None) -
 
 
 def start_for_objects(paths: Sequence[str | bytes], readers: tuple[str, ...] = ()) -> None:
-    """Forks the template worker now if any path is a URL, since requests start threads, which prevent forking.
+    """If any path is a URL, forks the template process, from which the workers are forked later.
+
+    This must happen now, because requests to an object store start threads, and then forking is unsafe.
 
     Args:
         readers: additional modules that the job's tasks will need.
@@ -81,7 +83,10 @@ def start_for_plan(plan: Node, options: Options) -> None:
 
 
 def _fork_template(modules: tuple[str, ...]) -> None:
-    """Forks the template worker, which imports ``modules`` on another core while the job is being planned."""
+    """Forks the template process, from which the workers are forked later.
+
+    It imports ``modules`` on another core while the job is being planned.
+    """
     from mrcore.executors.program_fork import can_fork
 
     if can_fork():
