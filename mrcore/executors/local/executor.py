@@ -150,8 +150,8 @@ class LocalExecutor:
         self._cpu = cpu
         self._variables = environment() | ({} if place.attachments is None else place.attachments.place(place.folder))
         self._pool = worker_pool()
-        # Importing the task modules into this process costs as much as running ten steps inline saves, so the program's
-        # first job, which may be its only one, runs none inline.
+        # Importing the task modules into this process pays off only after about ten inline steps. So the program's
+        # first job, which may be its only one, runs no step inline.
         self._may_run_inline = self._pool.has_served_job and not place.durable and place.attachments is None
         self._outputs = SharedFolder(place.folder, place.disk)
         self._token = os.urandom(32)
@@ -430,7 +430,10 @@ class LocalExecutor:
         return lost
 
     def _stop_attempts(self) -> None:
-        """Gives attempts time to abort their multipart uploads before being killed, since stores bill for parts."""
+        """Cancels the running attempts, and waits up to ``STOP_S`` seconds for them to end.
+
+        This lets them abort their multipart uploads before they are killed. Object stores bill for abandoned parts.
+        """
         if self._job is None or not self._pool.loop.is_alive:
             return
         deadline = time.monotonic() + STOP_S

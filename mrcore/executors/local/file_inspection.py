@@ -111,7 +111,7 @@ def _should_delegate() -> bool:
 
 
 def _ask(question: Question, *, may_start: bool) -> Answer | None:
-    """Sends a question to a worker and waits for the answer.
+    """Asks a worker process for a schema or for splitter keys, and waits for the answer.
 
     Returns None if no worker is available, the worker dies, or the question is too large.
 

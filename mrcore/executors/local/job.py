@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 # The interval between scheduler ticks and worker health checks.
 TICK_S = 0.25
 UNSYNCED_S = 2.0
-"""A new job does not sync shuffle files during its first this many seconds, so a power failure can lose that work.
+"""For this many seconds, a new job does not sync its shuffle files, so a power failure can lose that work.
 
 A short job removes these files before the kernel writes them. A resumed job verifies every file against the journal.
 """
@@ -66,7 +66,7 @@ class LocalJob(Observer):
         log: the job's journal, which may contain steps of an earlier run.
         control: the settings for the job's coordinator.
         durable: whether the journal is on a real disk, where syncs take time.
-        kept: the numbers of the journaled steps to resume, or None for all. The other steps are cancelled.
+        kept_steps: the numbers of the journaled steps to resume, or None for all. The other steps are cancelled.
 
     Raises:
         MrcoreError: writing the journal failed.
