@@ -144,7 +144,8 @@ def _call_store(
 ) -> T:
     """Returns ``work(store, key)`` for a URL, under the store's retry policy.
 
-    If access is denied to a store older than ``STALE_S``, the call is repeated once with fresh credentials.
+    If access is denied and the store's client was created more than ``STALE_S`` ago, the call is repeated once with
+    fresh credentials.
 
     Args:
         writes: whether to raise output errors rather than input errors.
@@ -182,9 +183,10 @@ def _call_store(
 def _before_retry(
     url: str, guard: Callable[[], None] | None, failure: TransientError, failing_s: float, *, notifies: bool
 ) -> None:
-    """Records a retry, notifies the user of a long outage if ``notifies`` is set, and calls the guard when it is due.
+    """Records a retry and, if ``notifies`` is set, notifies the user of a long outage.
 
-    Only the driver's requests, such as listings and HEADs, notify, because each worker would repeat the message.
+    Only the driver's requests, such as listings and HEADs, notify, because each worker would repeat the message. Once
+    the request has failed for ``GUARD_S``, this also calls ``guard``, which raises to prevent the retry.
     """
     root = split_url(url)[0]
     _retried_at[root] = time.monotonic()

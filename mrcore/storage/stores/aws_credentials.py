@@ -147,7 +147,8 @@ class AwsAccess:
         """Returns the current keys. If they have expired, renewal is retried under the store's retry policy."""
         if now_s() >= self._renew_at:
             self._renew_at = self._expires_at  # other threads keep using the old keys until they expire
-            # A copy, because success here does not prove that the store exists.
+            # Use a copy of the retry policy: a response from the credential service must not count as one from the
+            # store.
             copy.copy(self._retries).run(self._renew)
         return self._keys
 

@@ -75,7 +75,10 @@ class StoreSettings(NamedTuple):
 
 
 def is_secret_option(name: str, value: object = "") -> bool:
-    """Returns whether an option's name suggests a secret. An address counts only if it has a user or a query."""
+    """Returns whether an option probably holds a secret, judging by its name.
+
+    An option for a path or an address counts only if its value has a login, a query or inline JSON.
+    """
     if not _is_credential(name):
         return False
     return re.fullmatch(_PUBLIC_CREDENTIAL, name) is None or re.search(r"[@?{]", str(value)) is not None
