@@ -39,7 +39,11 @@ class CacheCell:
         self._variant: tuple[bytes, CacheCell] | None = None  # the last job's digest and cell, if it had attachments
 
     def for_job(self, attachments: bytes) -> CacheCell:
-        """Returns the cell for a job whose variables and data files have this digest, which is empty for none."""
+        """Returns the cache to use for a job, since jobs with different attachments must not share cached elements.
+
+        Args:
+            attachments: the digest of the job's environment variables and data files; empty if it has none.
+        """
         with self._lock:
             if not attachments:
                 self._variant = None
@@ -49,7 +53,7 @@ class CacheCell:
 
     @property
     def latest(self) -> CacheCell:
-        """The cell that :meth:`for_job` returned most recently."""
+        """The cache that the most recent job used: this one, or a separate one if that job had attachments."""
         variant = self._variant
         return self if variant is None else variant[1]
 

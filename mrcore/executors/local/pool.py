@@ -83,7 +83,10 @@ class _PendingQuestion(NamedTuple):
     frames: FrameDecoder
 
     def end(self, process: WorkerProcess, answer: bytes) -> None:
-        """Closes unused clone channels and delivers the answer. If the process died, kills any unreported clone."""
+        """Finishes a request to ``process``: closes the channels of workers it did not fork, and delivers the answer.
+
+        If the process died, also kills any worker that it forked but did not report.
+        """
         if self.channels and not process.is_alive():
             process.kill_clone(self.channels[0])
         for channel in self.channels:
@@ -110,7 +113,10 @@ class WorkerPool:
         self.give(template, self._template.environment, reusable=True)
 
     def start_template(self, wanted: ProcessEnvironment, modules: tuple[str, ...]) -> None:
-        """Spawns a template process that preloads ``modules``, unless one exists. Its clones can run user code."""
+        """Spawns the template process, from which workers are forked, unless one exists.
+
+        It preloads ``modules``. Workers forked from it can run user code.
+        """
         from mrcore.executors.questions import Question
 
         if self._template is None:
@@ -121,8 +127,8 @@ class WorkerPool:
     def prepare(self, processes: int, places: tuple[bytes, ...] | None, modules: tuple[str, ...] = EVERY_JOB) -> None:
         """Starts workers in the background until ``processes`` are idle, so that start-up overlaps with planning.
 
-        One process imports the modules and then clones itself. That process is the template if possible, or else an
-        idle worker that has run no user function, or else a newly spawned one.
+        One process imports the modules and then forks the others. If possible, that is the template, a process kept for
+        this purpose. Otherwise it is an idle worker that has run no user function, or else a newly spawned one.
 
         Args:
             places: the paths of the job's user modules, or None if it has no user functions.
@@ -151,7 +157,10 @@ class WorkerPool:
         self._ask(process, wanted._replace(places=None), missing, Question(modules=modules))
 
     def preload(self, modules: tuple[str, ...]) -> None:
-        """Asks the template, if there is one, to import modules before the number of workers is known."""
+        """Asks the template process, from which workers are forked, to import ``modules``, if it is available.
+
+        This is for use before the number of workers is known.
+        """
         from mrcore.executors.questions import Question
 
         wanted = ProcessEnvironment(environment(), None)
@@ -159,14 +168,14 @@ class WorkerPool:
             self._ask(template, wanted, 0, Question(modules=modules))
 
     def _await_template(self, wanted: ProcessEnvironment) -> None:
-        """Waits for the template to finish preloading modules, if it is doing so."""
+        """Waits for the template process, from which workers are forked, if it is still preloading modules."""
         if any(
             self._is_template(process) and not pending.channels for process, pending in self._pending_questions.items()
         ):
             self._await_clones(wanted)
 
     def ask(self, question: Question, answered: Callable[[bytes], None], *, may_start: bool) -> None:
-        """Sends a question to a suitable process, and calls ``answered`` with the reply.
+        """Asks a suitable process for a schema or for splitter keys, and calls ``answered`` with the reply.
 
         Args:
             question: the question, with an empty ``clones`` field.
@@ -192,7 +201,10 @@ class WorkerPool:
         return self._template is not None and process is self._template.process
 
     def _available_template(self, wanted: ProcessEnvironment) -> WorkerProcess | None:
-        """Returns the template if it matches ``wanted`` and is not busy. A dead or suspended template is closed."""
+        """Returns the template process, from which workers are forked, if it matches ``wanted`` and is not busy.
+
+        Otherwise returns None. A dead or suspended template is closed.
+        """
         template = self._template
         if template is None or not template.fits(wanted) or template.process in self._pending_questions:
             return None
@@ -212,7 +224,7 @@ class WorkerPool:
         return None
 
     def _close_process(self, process: WorkerProcess) -> None:
-        """Kills an idle process or the template, and removes it from the pool."""
+        """Kills a process that no job is using, and removes it from the pool."""
         self._idle = [idle for idle in self._idle if idle.process is not process]
         if self._is_template(process):
             self._template = None
@@ -228,7 +240,7 @@ class WorkerPool:
         question: Question,
         answered: Callable[[bytes], None] | None = None,
     ) -> None:
-        """Sends a process a question and a request for up to ``clones`` clones, and watches for its replies."""
+        """Sends ``question`` to a process, asks it to fork up to ``clones`` workers, and watches for its replies."""
         from mrcore.executors.questions import CLONES_MAX, encode_question
 
         channels = _make_channels(min(clones, CLONES_MAX))
@@ -238,7 +250,7 @@ class WorkerPool:
         process.ask(encode_question(question, tuple([channel.mark for channel in channels])), channels)
 
     def _receive_replies(self, process: WorkerProcess, pending: _PendingQuestion) -> None:
-        """Reads a process's replies to a question, and adds each reported clone to the pool.
+        """Reads a process's replies to a request, and adds each worker that it has forked (a clone) to the pool.
 
         After the last reply or at end of file, returns the process to the pool or closes it, and delivers the answer.
         """
@@ -278,7 +290,10 @@ class WorkerPool:
         pending.end(process, answer)
 
     def _await_clones(self, wanted: ProcessEnvironment) -> None:
-        """Waits up to ``CLONES_S`` for requested clones that match ``wanted``, since spawning would take longer."""
+        """Waits up to ``CLONES_S`` seconds for workers that are being forked and match ``wanted``.
+
+        That is faster than spawning new ones.
+        """
         deadline = time.monotonic() + CLONES_S
         for process, pending in list(self._pending_questions.items()):
             poll = select.poll()
@@ -293,7 +308,7 @@ class WorkerPool:
                 self._receive_replies(process, pending)
 
     def take(self, wanted: ProcessEnvironment, *, fresh: bool) -> WorkerProcess:
-        """Returns an idle process, a clone of the template or a spawned process. With ``fresh``, it always spawns.
+        """Returns a worker process: an idle one, else a forked one, else a spawned one. ``fresh`` always spawns.
 
         Idle processes with different environment variables are killed, because a program seldom returns to an earlier
         environment.
@@ -310,7 +325,10 @@ class WorkerPool:
         return process or WorkerProcess(has_stream=fresh, variables=wanted.variables)
 
     def _clone_template(self, wanted: ProcessEnvironment, modules: tuple[str, ...] = ()) -> WorkerProcess | None:
-        """Returns a new clone of the template, or None if no template is available or cloning fails."""
+        """Returns a new worker forked from the template, a process that is kept for this purpose.
+
+        Returns None if no template is available or the fork fails.
+        """
         from mrcore.executors.questions import Question
 
         if (template := self._available_template(wanted)) is None:
@@ -349,7 +367,11 @@ class WorkerPool:
             self.loop.watch(process.control.fileno(), 0)
 
     def _unused(self) -> list[_Idle]:
-        """Returns the processes that may expire: idle ones, and the template if it is idle and has no live clone."""
+        """Returns the processes whose idle timeout is running.
+
+        These are the idle workers. The template process, from which workers are forked, is included only if it is idle
+        and all its forks have ended.
+        """
         template = self._template
         if (
             template is None
@@ -394,7 +416,10 @@ class WorkerPool:
 
 
 def _make_channels(count: int) -> list[WorkerChannel]:
-    """Returns ``count`` channels for clones, or fewer if resources run out. ``take()`` reports that error later."""
+    """Returns channels for ``count`` workers that are about to be forked.
+
+    Returns fewer if resources run out. ``take()`` reports that error later.
+    """
     channels = list[WorkerChannel]()
     with contextlib.suppress(OSError):
         while len(channels) < count and (channel := WorkerChannel()).page is not None:
@@ -409,7 +434,9 @@ def close_worker_pool() -> None:
 
 
 def forking_pool(release: Callable[[], None] = lambda: None) -> WorkerPool:
-    """Returns the pool for a job without user functions. Where that is safe, it forks the pool's template first.
+    """Returns the worker pool for a job without user functions.
+
+    If it is safe, first forks this program to create the template process, from which the pool forks its workers.
 
     Args:
         release: runs in the template, and unmaps files that it must not keep open.
