@@ -262,7 +262,8 @@ class Hdfs(Store):
         while True:
             file.seek(start)
             try:
-                # A large file gets the short timeout only after a failure. A small one may be an expiring lease.
+                # Use the short timeout after a failure. Use it at once for a small file, which may be a lease about to
+                # expire.
                 limit_s = pipeline_s if replicas or size <= _PIECE_BYTES else self._timeout_s
                 return self._write_once(key, file, options, replicas, limit_s, overwrite=overwrite)
             except _PipelineError as error:

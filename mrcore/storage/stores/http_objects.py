@@ -50,7 +50,10 @@ def version_from(tag: str, modified_s: float, size: int) -> str:
 
 
 def check_version(response: Response, version: str) -> None:
-    """Raises InputError if a response has another object version. Without a validator, only sizes are compared."""
+    """Raises InputError if a response has another version of the object.
+
+    If the object was listed without an ETag or a modification time, only the sizes are compared.
+    """
     if not version.startswith(UNVERSIONED):
         is_same = version == version_in(response)
     else:
