@@ -80,7 +80,7 @@ class Lease:
         folder: the URL of the directory with the leases, with a trailing slash.
         owner: identifies the job's local work directory, whose lock the caller holds. An earlier lease of the same
             owner must belong to a dead process, so there is no need to wait for it.
-        taken: returns the error to raise if another job is writing to the prefix.
+        conflict_error: returns the error to raise if another job is writing to the prefix.
     """
 
     def __init__(self, folder: str, owner: str, conflict_error: Callable[[], MrcoreError]) -> None:
@@ -276,7 +276,7 @@ def _content_at(url: str) -> dict[str, object] | None:
 
 
 class PermanentLease(Lease):
-    """A lease in a series from which nothing is deleted, so it is the highest unless the next number exists.
+    """A lease among numbered objects that are never deleted, so it is the highest unless the next number exists.
 
     Expiry only decides when another process tries to take over. Safety comes from :meth:`is_last`, and needs no clock.
 
@@ -348,7 +348,7 @@ class PermanentLease(Lease):
         """Returns whether no later lease exists, in one request.
 
         Raises:
-            StoreUnavailableError: the lease is not fresh, or the store does not answer.
+            StoreUnavailableError: the lease was not renewed recently, or the store does not answer.
             MrcoreError: the store has refused to renew it.
         """
         if not self.is_fresh and not self.is_lost:
@@ -374,7 +374,7 @@ class PermanentLease(Lease):
         return False
 
     def _renew(self) -> None:
-        """Renews the lease periodically until it is lost or stopped, and more often while it is not fresh."""
+        """Renews the lease periodically until it is lost or stopped, and more often once it is close to expiry."""
         while not self.is_lost and not self._stop.wait(PERMANENT_RENEW_S / (1 if self.is_fresh else 8)):
             # Limit each attempt: the store's retry backoff would grow beyond the expiry, and a new attempt resets it.
             try:

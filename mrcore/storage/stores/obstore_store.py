@@ -262,7 +262,10 @@ class ObstoreStore(Store):
             obstore.copy(self._for_assembling, key, to)
 
     def delete(self, keys: Sequence[str]) -> None:
-        """Deletes objects, ignoring missing ones. Only S3 accepts those in a batch, so a failed batch is split."""
+        """Deletes objects, ignoring missing ones.
+
+        Except in S3, a missing object fails the whole batch, which is then retried in halves.
+        """
         try:
             with self._errors():
                 obstore.delete(self._store, keys[0] if len(keys) == 1 else [*keys])

@@ -82,7 +82,9 @@ class ReadAhead:
         self._fill()
 
     def find(self, stored_object: StoredObject, offset: int) -> tuple[int, memoryview] | None:
-        """Returns the start and bytes of the block that contains ``offset``, or None if it is unannounced or dropped.
+        """Returns the start and bytes of the prefetched block that contains ``offset``.
+
+        Returns None if no prefetched range includes the offset, or if its block was already dropped.
 
         This waits for the block, drops the blocks that the reader has passed, and requests further ones. The bytes are
         valid until the next call, unless ``keeps`` is set.
@@ -118,7 +120,7 @@ class ReadAhead:
         return None
 
     def _fill(self) -> None:
-        """Requests waiting blocks, in order, until the window is full or ``THREADS_MAX`` blocks are unread."""
+        """Requests waiting blocks, in order, until the memory budget is full or ``THREADS_MAX`` blocks are unread."""
         while self._waiting and len(self._unread) < THREADS_MAX:
             block = self._waiting[0]
             if block.request is None and not block.is_passed and block.group >= self._group:
@@ -175,7 +177,11 @@ def _new_buffer(size: int) -> mmap.mmap:
 
 
 def _blocks_of(group: Sequence[Range], group_number: int, window: int) -> list[Block]:
-    """Returns the blocks of a group in the order in which they are needed: all ranges advance at the same rate."""
+    """Splits byte ranges that are read side by side into blocks, each of which takes one request.
+
+    Returns the blocks in the order in which they are needed, assuming that all ranges advance at the same rate.
+    ``window`` is the memory budget in bytes.
+    """
     block_size = max(BLOCK_MIN, min(BLOCK_MAX, window // (BLOCKS * len(group) or 1)))
     # Merge nearby ranges that fit into one block.
     merged: list[Range] = []
