@@ -40,8 +40,8 @@ static void *allocate(mr_accumulate_table *table, size_t bytes)
     return memory;
 }
 
-/* Inserts a key with an empty sum into an empty slot. On MR_NEED_ROOM the slot stays empty, so the call can be retried.
- */
+/* Inserts a key with an empty sum into an empty slot. On MR_NEED_ROOM the slot stays empty, so the caller can retry
+ * after growing the table. */
 static mr_status insert_key(mr_accumulate_table *table, mr_accumulate_slot *slot, const uint8_t *key, uint32_t key_size,
                             uint32_t hash)
 {
@@ -58,7 +58,8 @@ static mr_status insert_key(mr_accumulate_table *table, mr_accumulate_slot *slot
     return MR_OK;
 }
 
-/* Adds a value to an entry's sum and count. Returns MR_NEED_ROOM if the sum must be widened and the arena is full. */
+/* Adds a value to an entry's exact sum and count. Returns MR_NEED_ROOM if the sum outgrows its 128 inline bits and the
+ * arena has no space for a wider one. */
 static mr_status add_value(mr_accumulate_table *table, mr_accumulate_entry *entry, double value)
 {
     uint64_t bits;

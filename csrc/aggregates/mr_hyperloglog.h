@@ -53,6 +53,7 @@ static inline uint8_t mr_hyperloglog_rank(uint64_t hash, unsigned precision)
     return (uint8_t)(__builtin_clzll(rank_bits) + 1);
 }
 
+/* Adds a hashed value to the sketch: the top `precision` bits select a register, which keeps the largest rank seen. */
 static inline void mr_hyperloglog_add(uint8_t *registers, unsigned precision, uint64_t hash)
 {
     uint8_t rank = mr_hyperloglog_rank(hash, precision);

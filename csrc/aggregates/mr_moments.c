@@ -2,7 +2,8 @@
 
 #define EXPONENT_BIAS 1074 /* the lowest bit of a wide mr_sum is 2^-1074 */
 
-/* Converts an exact sum, in either its window or its wide form, to a big number. */
+/* Converts an exact sum to a big number. The sum is stored either in 128 inline bits or, if it is wide, in an array of
+ * limbs. */
 static void sum_to_big(const mr_sum *sum, mr_big *big)
 {
     const uint64_t window[2] = {sum->low, sum->high};

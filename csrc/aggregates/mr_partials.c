@@ -100,8 +100,8 @@ static const uint64_t *masked_numbers(const row_range *rows, uint32_t column, co
     return scratch;
 }
 
-/* Returns each row's addend for its group's word of packed counters: 1 for the row count, plus 1 in the 16-bit field of
- * each null count that includes the row. */
+/* Returns, for each row, the value to add to its group's counters, which are 16-bit fields of one word. The value has a
+ * 1 in the row count's field, and a 1 in the field of each null count that includes the row. */
 static const uint64_t *count_addends(const mr_partials *partials, const row_range *rows, uint64_t *restrict scratch)
 {
     const uint64_t *counts = ones;
@@ -142,7 +142,7 @@ static int multiply_ints(const uint64_t *a, const uint64_t *b, size_t count, uin
     return combined_bits < 2 * bias;
 }
 
-/* Returns the fixed-point exponent (anchor) at which the largest of these finite doubles fits in two addends with
+/* Chooses the exponent (anchor) for converting doubles to 96-bit fixed point, so that the largest finite one fits with
  * HEADROOM bits to spare. Returns 0 if none of them is a normal number. */
 static uint32_t choose_anchor(const uint64_t *numbers, size_t count)
 {
@@ -198,8 +198,8 @@ static int split_numbers(mr_type type, const uint64_t *numbers, size_t count, ui
     return 1;
 }
 
-/* Multiplies pairs of numbers from split_numbers(). Writes each product as four 48-bit digits, least significant first;
- * the last digit is signed. */
+/* Multiplies pairs of fixed-point numbers, each given as a high and a low 48-bit part. Writes each product as four
+ * 48-bit digits, least significant first; the last digit is signed. */
 INLINE void multiply_parts(uint64_t (*a)[ROWS], uint64_t (*b)[ROWS], size_t count,
                            uint64_t (*restrict digits)[ROWS])
 {
@@ -368,7 +368,8 @@ static uint64_t add_words(cell_targets *to, size_t first_word, const uint64_t *c
     return first_words_or;
 }
 
-/* Raises word `word_index` of each row's group to the row's encoded min or max value, if that is larger. */
+/* Updates the min or max in accumulator `word_index` of each row's group. The values are encoded so that the larger
+ * word wins, even for a min. */
 static void update_min_max(const cell_targets *to, size_t word_index, const uint64_t *values)
 {
     uint64_t *cells = to->cells + word_index;

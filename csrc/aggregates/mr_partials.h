@@ -39,22 +39,23 @@ typedef struct {
     uint32_t words;          /* words per cell; an all-zero cell is empty */
 } mr_partials;
 
-/* Computes the layout of a cell. The caller must have set `states` and `partial`. Call it again after discarding all
- * cells. */
+/* Computes the layout of a cell, the array of 64-bit accumulators that each group has. The caller must have set
+ * `states` and `partial`. Call it again after discarding all cells. */
 void mr_partials_compute_layout(mr_partials *partials);
 
-/* Adds row from + i to the cell with the index group_ids[i], for i in [0, count). Group ids range from 1 to
- * `group_count`. Returns whether any of the updated cells is full. */
+/* Adds row from + i to the cell (the array of accumulators) of group group_ids[i], for i in [0, count). Group ids range
+ * from 1 to `group_count`. Returns whether any of the updated cells is full. */
 int mr_partials_add(mr_partials *partials, const mr_column *columns, size_t from, size_t count, uint64_t *cells,
                     const uint32_t *group_ids, uint64_t group_count);
 
-/* Returns the number of rows accumulated in a cell. */
+/* Returns the number of rows added to `cell`, the accumulators of one group. */
 static inline uint64_t mr_partials_rows(const uint64_t *cell)
 {
     return *cell & 0xFFFF;
 }
 
-/* Returns whether a cell has reached 2^14 rows, and must be flushed before more rows are added. */
+/* Returns whether `cell`, the accumulators of one group, has reached 2^14 rows and must be flushed before more are
+ * added. */
 static inline int mr_partials_is_full(const uint64_t *cell)
 {
     return *cell >> 14 & 1;
@@ -65,12 +66,13 @@ static inline int mr_partials_is_full(const uint64_t *cell)
 /* Returns whether mr_partials_encode() supports all the states. It supports counts and integer sums. */
 int mr_partials_can_encode(const mr_partials *partials);
 
-/* Encodes a cell in the format of mr_states_encode(), for a group whose state row is empty. Returns the end of the
- * output. */
+/* Encodes `cell`, the accumulators of one group, in the format of mr_states_encode(). The group's state row must be
+ * empty. Returns the end of the output. */
 uint8_t *mr_partials_encode(const mr_partials *partials, const uint64_t *cell, uint8_t *out);
 
-/* Merges a cell into a state row. The arena must have space to widen all exact sums. Set `is_copy` if `row` is a
- * shallow copy of another row: the limbs of its wide sums are then copied before they are modified. */
+/* Merges `cell`, the compact accumulators of one group, into `row`, its full aggregate states. The arena must have
+ * space to widen all exact sums. Set `is_copy` if `row` is a shallow copy of another row: the limbs of its wide sums
+ * are then copied before they are modified. */
 void mr_partials_merge(const mr_partials *partials, const uint64_t *cell, uint64_t *row, mr_state_arena *arena,
                        int is_copy);
 

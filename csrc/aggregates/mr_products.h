@@ -54,8 +54,8 @@ static inline mr_factor mr_factor_of_double(uint64_t bits)
     return (mr_factor){magnitude, (unsigned)(exponent ? exponent - 1 : 0), (int)(bits >> 63)};
 }
 
-/* Adds magnitude * 2^(exponent - 2148) to the sum, or subtracts it if `negative`. Moves the window as needed. On
- * MR_NEED_ROOM, call mr_products_widen() and retry. */
+/* Adds magnitude * 2^(exponent - 2148) to the sum, or subtracts it if `negative`. Rescales the window, the sum's
+ * 256-bit fixed-point value, as needed. On MR_NEED_ROOM, call mr_products_widen() and retry. */
 mr_status mr_products_add_any(mr_products *sum, unsigned __int128 magnitude, uint64_t exponent, int negative);
 
 /* Adds a * b to an exact sum. On MR_NEED_ROOM, call mr_products_widen() and retry. */
@@ -104,7 +104,8 @@ static inline mr_status mr_products_add_ints(mr_products *sum, int64_t a, int64_
     return MR_OK;
 }
 
-/* Converts the sum to its wide form, stored in `limbs`: MR_PRODUCTS_LIMBS words that must outlive the sum. */
+/* Converts the sum to a fixed-point number wide enough for any product of doubles. It is stored in `limbs`:
+ * MR_PRODUCTS_LIMBS words that must outlive the sum. */
 void mr_products_widen(mr_products *sum, uint64_t *limbs);
 
 /* Converts the sum to a big number. */
