@@ -95,8 +95,8 @@ static uint64_t median_of(uint64_t a, uint64_t b, uint64_t c)
     return low > high ? low : high;
 }
 
-/* Returns the value with the 0-based `rank`, reordering `words`. Sets *next to the value with rank + 1, if it exists.
- */
+/* Returns the value with the 0-based `rank` in sorted order, reordering `words`. Sets *next to the value with rank + 1,
+ * if it exists. */
 static uint64_t quickselect(uint64_t *words, size_t count, size_t rank, uint64_t *next)
 {
     /* The most recently discarded range of larger values. */
@@ -134,8 +134,8 @@ static uint64_t quickselect(uint64_t *words, size_t count, size_t rank, uint64_t
 
 /* ---- radix selection ------------------------------------------------------------------- */
 
-/* Adds the buffered (value, count) pairs with a value in [low, low + width] to a histogram whose bins are 2^shift wide.
- */
+/* Adds the buffered (value, count) pairs whose value is in [low, low + width] to the histogram. Each bin covers 2^shift
+ * consecutive values. */
 static void add_pairs_to_histogram(mr_selection *selection, size_t words, uint64_t low, uint64_t width, unsigned shift)
 {
     for (const uint64_t *pair = selection->words; pair < selection->words + words; pair += 2)

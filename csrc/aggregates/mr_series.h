@@ -40,8 +40,8 @@ typedef struct {
 #define MR_SERIES_PRECISION 14 /* HyperLogLog precision of MR_SERIES_SKETCH */
 #define MR_SERIES_KEY_MAX 40   /* maximum bytes after the group key, not counting a string's contents */
 
-/* Writes the part of a series key that follows the group key, for a row with a non-null value. Returns the end of the
- * output. */
+/* Writes the part of a shuffle key that follows the group key, for an aggregate such as a median that shuffles each
+ * value as its own record. The row's value must not be null. Returns the end of the output. */
 uint8_t *mr_series_put(const mr_series *series, const mr_column *column, size_t row, uint8_t *out);
 
 #endif

@@ -113,6 +113,7 @@ static void add_to_top(const mr_state *state, const mr_column *column, uint64_t 
         store_string(slot, column->strings[row], arena);
 }
 
+/* Returns a row's int or float as sign, magnitude and exponent, for exact multiplication. */
 static mr_factor factor_of(const mr_column *column, size_t row)
 {
     uint64_t number = column->numbers[row];

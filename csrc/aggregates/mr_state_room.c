@@ -13,7 +13,8 @@ static uint32_t row_words(const mr_state *state)
     return mr_state_is_float_sum(state) || mr_state_has_order_key(state) ? 3 : 2;
 }
 
-/* Returns the arena words that a state needs if its exact sum becomes wide, or 0 if it has no such sum. */
+/* Returns the arena words that a state needs if its exact sum outgrows its inline storage, or 0 if that cannot happen
+ * to this kind of state. */
 static uint32_t wide_sum_words(const mr_state *state)
 {
     if (mr_state_is_products(state))

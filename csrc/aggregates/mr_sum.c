@@ -24,7 +24,7 @@ static unsigned trailing_zeros(uint128 value)
 
 /* ---- the window ------------------------------------------------------------------------ */
 
-/* Returns the absolute value of the sum's 128-bit window. */
+/* Returns the absolute value of the window, the signed 128-bit integer in which the sum is stored. */
 static uint128 window_magnitude(const mr_sum *sum)
 {
     uint128 window = (uint128)sum->high << 64 | sum->low;
@@ -41,7 +41,7 @@ static void set_window(mr_sum *sum, uint128 value, int negative)
 
 /* ---- limbs: a number in two's complement, lowest word first ------------------------------ */
 
-/* Returns the limbs of a wide sum. */
+/* Returns the array of 64-bit limbs that holds a sum too wide for 128 bits. */
 static uint64_t *limbs_of(const mr_sum *sum)
 {
     return (uint64_t *)(uintptr_t)sum->low;

@@ -73,23 +73,25 @@ static inline mr_status mr_sum_add(mr_sum *sum, uint64_t bits)
 mr_status mr_sum_add_integer(mr_sum *sum, int64_t number);
 mr_status mr_sum_merge(mr_sum *sum, const mr_sum *other);
 
-/* Converts the sum to its wide form, stored in `limbs`: MR_SUM_LIMBS words that must outlive the sum. */
+/* Converts the sum to a fixed-point number wide enough for any double. It is stored in `limbs`: MR_SUM_LIMBS words that
+ * must outlive the sum. */
 void mr_sum_widen(mr_sum *sum, uint64_t *limbs);
 
 /* Writes the double nearest to the sum to *bits, clamped to the finite range, and subtracts it from the sum. Returns 0
  * if the sum was already 0. Leaves the flags unchanged. */
 int mr_sum_take(mr_sum *sum, uint64_t *bits);
 
-/* Writes the doubles that repeated calls of mr_sum_take() would produce, and returns their count. Returns MR_SUM_TERMS
- * + 1 if they do not fit, which happens only for a wide sum beyond the largest double. */
+/* Writes doubles that add up exactly to the sum: the nearest double, then the one nearest to the remainder, and so on.
+ * Returns their count. If they do not fit, returns MR_SUM_TERMS + 1, which happens only for a sum beyond the largest
+ * double. */
 unsigned mr_sum_expand(const mr_sum *sum, uint64_t terms[MR_SUM_TERMS]);
 
 /* Writes the double nearest to sum / count to *bits, with ties to even. Returns MR_OVERFLOW if the result is infinite.
  * Ignores the flags. */
 static inline mr_status mr_sum_divide(const mr_sum *sum, uint64_t count, uint64_t *bits);
 
-/* Like mr_sum_divide(), but divides by count * unit, which may exceed 64 bits. For decimals, `unit` is the scale
- * factor. */
+/* Writes the double nearest to sum / (count * unit) to *bits. The divisor may exceed 64 bits. For decimals, `unit` is
+ * the scale factor. Returns MR_OVERFLOW if the result is infinite. */
 mr_status mr_sum_divide_units(const mr_sum *sum, uint64_t count, uint64_t unit, uint64_t *bits);
 
 static inline mr_status mr_sum_divide(const mr_sum *sum, uint64_t count, uint64_t *bits)

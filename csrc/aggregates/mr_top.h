@@ -16,8 +16,8 @@
 
 #define MR_TOP_MAX 32 /* largest supported k; above it, sorting all values is cheaper (mr_series.h) */
 
-/* Inserts a number if it is among the `limit` largest. `ordered` must be normalized to compare as an unsigned integer.
- */
+/* Inserts a number into a top-k state if it is among the `limit` largest. `ordered` must be normalized to compare as an
+ * unsigned integer. */
 void mr_top_add_number(uint64_t *words, uint32_t limit, uint64_t ordered);
 
 /* Opens a slot at the sorted position of `text`, and returns its two words (address and size) for the caller to fill.
