@@ -58,8 +58,8 @@ typedef struct {
     int64_t nans, plus_infinities, minus_infinities;
 } exact_sum;
 
-/* Adds a value to the sum, or subtracts it if `sign` is -1. `limbs` is the storage used if a float sum must be widened.
- */
+/* Adds a value to the sum, or subtracts it if `sign` is -1. `limbs` is the storage used if a float sum outgrows its 128
+ * inline bits. */
 INLINE void add_exactly(exact_sum *sum, const mr_array *array, value_kind kind, uint64_t word, int sign,
                         uint64_t *limbs)
 {
@@ -464,6 +464,8 @@ INLINE int run_partition(mr_over *over, size_t start, size_t stop, value_kind ki
     return 1;
 }
 
+/* Computes the window function for each partition [offsets[i], offsets[i + 1]). Returns MR_OVERFLOW if a result does
+ * not fit its type. */
 INLINE mr_status run_partitions(mr_over *over, const uint64_t *offsets, size_t count, value_kind kind)
 {
     mr_over local = *over; /* a local copy, which the stores of results cannot alias */

@@ -76,8 +76,8 @@ static void radix_sort(pairs from, pairs scratch, pairs to, size_t count)
         scratch.words[position] = from.words[index];
         scratch.entries[position] = from.entries[index];
     }
-    /* Recurse into large buckets. Adjacent small buckets share one insertion sort, in which no pair leaves its bucket.
-     */
+    /* Recurse into large buckets. Adjacent small buckets share one insertion sort, which moves each pair only within
+     * its own bucket. */
     size_t small_start = 0;
     size_t start = 0;
     for (size_t digit = 0; digit < digits; start = ends[digit++]) {

@@ -21,15 +21,15 @@ typedef struct {
     uint64_t *spare_words, *spare_entries; /* scratch arrays, each as long as the longest run */
 } mr_over_sorter;
 
-/* Starts a sort with one run per partition. `offsets` has count + 1 entries. */
+/* Starts a sort by marking each partition as one run of tied rows. `offsets` has count + 1 entries. */
 void mr_over_sort_begin(const mr_over_sorter *sorter, const uint64_t *offsets, size_t count);
 
-/* Sorts each run by null flag. `flags` must be arranged like sorter->order. `words` is scratch space, one word per row.
- */
+/* Sorts each run of tied rows by null flag. `flags` must be arranged like sorter->order. `words` is scratch space, one
+ * word per row. */
 void mr_over_sort_nulls(const mr_over_sorter *sorter, const uint8_t *flags, int nulls_last, uint64_t *words);
 
-/* Sorts each run by a key column. `words` holds the key's values arranged like sorter->order, and is overwritten. NaN
- * is the largest float. */
+/* Sorts each run of tied rows by a key column. `words` holds the key's values arranged like sorter->order, and is
+ * overwritten. NaN is the largest float. */
 void mr_over_sort_values(const mr_over_sorter *sorter, const mr_array *key, int descends, uint64_t *words);
 
 #endif
