@@ -197,7 +197,7 @@ class GraphBuilder:
     # ---- flows
 
     def flows(self, node: Node, reader: str, clocked: nodes.Clocked | None = None) -> list[Flow]:
-        """Lowers a node with known columns, and returns one flow per union branch.
+        """Lowers a node with known columns, and returns one flow (an unfinished graph edge) per union branch.
 
         Args:
             reader: the name of the operator that reads the flows.
@@ -223,7 +223,7 @@ class GraphBuilder:
         return [self._append_steps(flow, node, reader) for flow in self.base_flows(base, reader, clocked)]
 
     def _append_steps(self, flow: Flow, node: Node, reader: str) -> Flow:
-        """Extends a flow with the per-row steps up to ``node``, adding a function operator if any needs Python."""
+        """Extends a graph edge with the per-row steps up to ``node``, adding an operator if any needs Python."""
         steps = steps_above(node)[0]
         if flow.pickled:
             return self._append_steps_on_pickles(flow, steps, reader) if steps else flow
@@ -275,7 +275,10 @@ class GraphBuilder:
         return self._shared_flows[key][0]
 
     def base_flows(self, node: Node, reader: str, clocked: nodes.Clocked | None = None) -> list[Flow]:
-        """Returns the flows of a node that is not a per-row step: a source, a clock, a join or a stateful operator."""
+        """Returns the output edges of a source, an event-time step, a join or a stateful operator.
+
+        :meth:`flows` handles the per-row steps that follow such a node.
+        """
         if node.is_bounded:
             raise UsageError("union() cannot combine a stream with a bounded dataset: read both with follow=True")
         if isinstance(node, nodes.Table):
@@ -300,7 +303,7 @@ class GraphBuilder:
         raise _not_in_streams(node)
 
     def input_of(self, flow: Flow, required: Iterable[str], *, is_exact: bool = False) -> Input:
-        """Completes a flow as an operator input, pruned to read and compute only the ``required`` columns.
+        """Turns an unfinished graph edge into an operator input that reads and computes only the ``required`` columns.
 
         Args:
             is_exact: the input delivers exactly these columns, in this order.
@@ -365,8 +368,9 @@ class GraphBuilder:
                 [(new, f"{HIDDEN}pickled {old}" if new in nested else old) for new, old in table_columns]
             )
             flow = flow.with_pickles((*flow.pickled, *nested))
-        # Share one table among all outputs, although their plans differ: only in those that need event times does the
-        # left side have a clock, and the table a projection that drops the keys without a column.
+        # Share one table among all outputs, although their plans may differ. An output that needs event times has a
+        # clock on the left side, and a projection on the table that drops the keys without a column. So ignore both
+        # when identifying the table.
         rows = join.right
         if isinstance(rows, nodes.InnerSelect) and all(value == Col(name) for name, value in rows.columns):
             rows = rows.input
@@ -574,6 +578,7 @@ def _check_alike(flows: list[Flow], names: list[str]) -> None:
 
 
 def _known_columns(node: Node) -> tuple[Column, ...]:
+    """Returns the names and types of a node's columns, or raises ``UsageError`` if they are unknown."""
     columns = columns_of(node)
     if columns is None:
         raise UsageError(

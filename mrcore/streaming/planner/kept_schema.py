@@ -63,7 +63,7 @@ def with_kept_schema(table: Table, stored: KeptSchema, declared_types: Mapping[s
         elif is_row or is_below_title:
             columns = tuple([column for column in table.columns if column.in_path])
             table = replace(table, form=replace(form, header=old.header), columns=columns)
-    if not stored.arguments:  # the order of all columns is not known; as_begun() gives them their types
+    if not stored.arguments:  # the order of all columns is not known; with_original_columns() gives them their types
         return replace(table, columns=_joined(table.columns, stored.columns), inner=_joined(table.inner, stored.inner))
     if arguments == stored.arguments:
         columns = _joined(stored.columns, table.columns)

@@ -111,6 +111,8 @@ def with_unrounded_literals(end: End) -> End:
 
 
 def _legacy_step(node: Node, stored_steps: str) -> Node:
+    """Returns a plan node with its expressions as mrcore 0.10.0 planned them, given the stored steps' text."""
+
     def as_begun(expression: Expression, is_typed: bool) -> Expression:
         return compact(fold(expression, lambda leaf: leaf, functools.partial(_legacy_call, stored_steps, is_typed)))
 

@@ -31,6 +31,7 @@ def with_original_folding(plan: NodeT, identity: Identity) -> NodeT:
 
 
 def _keeping_dotted_i(node: Node) -> Node:
+    """Returns a plan node whose tokenizer uses the case folding of mrcore 0.11.0, which keeps U+0130."""
     if isinstance(node, Tokens):
         return replace(node, keys=replace(node.keys, folds_dotted_i=UNSET))
     if isinstance(node, Select):
@@ -39,6 +40,7 @@ def _keeping_dotted_i(node: Node) -> Node:
 
 
 def _with_simple_folding(expression: Expression) -> Expression:
+    """Returns a tokenizing call with the case folding of mrcore 0.11.0. Other expressions are unchanged."""
     if not isinstance(expression, Call) or expression.operation != TOKENS:
         return expression
     text, tokenizer, lower, *options = expression.arguments
