@@ -35,11 +35,11 @@ def replay_epoch(stream: StoredStream, epoch: int, folder: bytes, memory: int) -
         memory: the memory budget in bytes.
 
     Returns:
-        The files, whose digests equal those of the published files.
+        The recomputed files. They are not compared with those in the journal.
 
     Raises:
         UsageError: the epoch is not after the last checkpoint, or the stream's program is not native.
-        CorruptionError: the rows differ from the published rows.
+        CorruptionError: the state is corrupt.
         MrcoreError: the input no longer exists.
     """
     numbers = [record.epoch for record in stream.epochs]
@@ -83,10 +83,7 @@ def replay_epoch(stream: StoredStream, epoch: int, folder: bytes, memory: int) -
 
 
 def _replay(ledger: Ledger, worker: InProcessWorker) -> tuple[Output, ...]:
-    """Performs the ledger's actions until the replay ends, and returns the files of the last epoch.
-
-    The ledger itself compares that epoch's rows with the journal.
-    """
+    """Performs the coordinator's actions until the replay ends, and returns the files of the last epoch."""
     outputs: tuple[Output, ...] = ()
     waiting = collections.deque(ledger.begin(0))
     while waiting:

@@ -48,7 +48,7 @@ def silent_among(sources: Sequence[SourceProgress], rest_us: int) -> list[Source
     """Returns the sources that hold back the watermark and have been silent for at least ``SILENCE_US``.
 
     Args:
-        remaining_us: how long the workers have had nothing to read. A stream that is merely slow has no silent source.
+        rest_us: how long the workers have had nothing to read. A stream that is merely slow has no silent source.
     """
     holding = [source for source in sources if source.is_holding]
     min_watermark = min([source.watermark for source in holding], default=None)
