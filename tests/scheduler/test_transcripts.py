@@ -15,7 +15,7 @@ TRANSCRIPTS = sorted(Path(__file__).with_name("transcripts").glob("*.txt"))
 
 
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
-def test_each_transcript_replays_as_written(path: Path) -> None:
+def test_each_scheduler_transcript_replays_as_written(path: Path) -> None:
     written = path.read_text(encoding="utf-8")
     played = play(written)
     if os.environ.get("MRCORE_UPDATE_TRANSCRIPTS"):
