@@ -60,8 +60,8 @@ MISTAKES = {  # what is known to go wrong: in whose histories it shows, the file
     ),
     "registers add up": (
         "hyperloglog", "hyperloglog.py",
-        "if rank > self._ranks.get(number, 0):",
-        "if rank := min(self._ranks.get(number, 0) + rank, 50):",
+        "if rank > self._ranks.get(index, 0):",
+        "if rank := min(self._ranks.get(index, 0) + rank, 50):",
     ),
     "a write does not replace what its writer has seen": (
         "lww-register", "lww_register.py",

@@ -96,7 +96,7 @@ def test_late_updates_of_a_pruned_node_are_refused_and_replicas_converge(kind):
     [
         ("or-set", "causal.py", "        if self._is_stale(other):", "        if False:"),
         ("mv-register", "contexts.py", " and replica.incarnation >= self.pruned_below:", ":"),
-        ("g-counter", "g_counter.py", " and replica[0] >= below", ""),
+        ("g-counter", "g_counter.py", " and replica[0] >= pruned_below", ""),
     ],
 )
 def test_invariants_detect_accepted_updates_of_a_pruned_node(kind, file, old, new):

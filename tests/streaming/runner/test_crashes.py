@@ -125,8 +125,8 @@ def test_an_observer_sees_rows_that_came_before_their_journal(tmp_path, observer
     make_inputs(tmp_path, 100)
     writer = GrowingInputs(tmp_path)
     writer.start()
-    old = "made.append(Publish(self.epoch, record.outputs, journalled))"
-    new = "made.insert(0, Publish(self.epoch, record.outputs, journalled))"
+    old = "actions.append(Publish(self.epoch, record.outputs, journalled))"
+    new = "actions.insert(0, Publish(self.epoch, record.outputs, journalled))"
     with planted("streaming/epochs/ledger.py", old, new):
         assert ended(start(tmp_path, kill=die_before_rows_are_journaled)) == -signal.SIGKILL
         time.sleep(0.1)
