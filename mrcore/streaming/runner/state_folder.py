@@ -334,7 +334,10 @@ class StateFolder:
         """
 
     def check_recent(self) -> None:
-        """Works like :meth:`check_held`, but queries the object store only if the lease may have expired."""
+        """Raises if another process has taken over the state, but checks only if the lease may have expired.
+
+        Does nothing for a local state, which is locked.
+        """
 
     def commit(self) -> None:
         """Commits the start-up changes just before the stream runs. A local state has already written them."""
@@ -343,7 +346,7 @@ class StateFolder:
         """Records that the stream was drained and its sinks have all rows. A local state needs no such record."""
 
     def sync_refusal_log(self, path: bytes, offset: int) -> None:
-        """Syncs a log of :mod:`mrcore.streaming.sinks.refused_rows`, which is already durable up to ``offset``."""
+        """Syncs a log of the rows that a sink rejected. The log is already durable up to ``offset``."""
         with writing(path):
             sync_file(path)
             sync_file(self.path)

@@ -80,7 +80,7 @@ class StreamSources:
             enumerator.check()
 
     def check_replay(self) -> None:
-        """Runs :meth:`check`, and raises Unavailable if the stream has given up waiting for a server.
+        """Raises the error of a failed source, or Unavailable if the stream has given up waiting for a server.
 
         Nothing else could stop a replay during an outage.
         """
@@ -130,6 +130,7 @@ class StreamSources:
         return totals
 
     def lag(self, cut: PartitionCut) -> int | None:
+        """Returns the number of messages left to read after a partition's offset, or None if that is unknown."""
         number, name = split_partition_name(cut.name)
         return self._enumerators[number].lag(replace(cut, name=name))
 
