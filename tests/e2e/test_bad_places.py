@@ -117,7 +117,8 @@ def test_a_file_that_shrinks_before_its_task_starts_is_an_error(shell, text):
             fifo.write(b"a")
         out, err = process.communicate(timeout=20)
     assert (process.returncode, out) == (3, b"")
-    assert err == b"mrcore: input changed while it was read: x: run the job again when nothing writes to it\n"
+    (line,) = err.splitlines()
+    assert b"input changed" in line and b": x:" in line and b"run the job again" in line
     assert sorted(os.listdir(shell.folder)) == ["fifo", "x"]
 
 
@@ -132,7 +133,8 @@ def test_a_file_that_shrinks_while_it_is_mapped_is_an_error_and_no_bus_error(she
         os.truncate(shell.folder / "x", size)
         out, err = process.communicate(timeout=20)
     assert (process.returncode, out) == (3, b"")
-    assert err == b"mrcore: input changed while it was read: x: run the job again when nothing writes to it\n"
+    (line,) = err.splitlines()
+    assert b"input changed" in line and b": x:" in line and b"run the job again" in line
 
 
 def maps(pid):

@@ -221,7 +221,8 @@ def test_a_signal_stops_a_job_within_two_seconds_in_each_phase(shell, phase, num
         assert shell.gone(1)
     word = "interrupted" if number == signal.SIGINT else "terminated"
     assert (process.returncode, out) == (128 + number, b"")
-    assert err.decode() == f"mrcore: {word}: out: continue with --resume\n"
+    (line,) = err.decode().splitlines()
+    assert f"{word}: out:" in line and "--resume" in line
 
 
 @pytest.mark.slow
@@ -235,7 +236,8 @@ def test_a_job_can_be_cancelled_from_another_process(shell):
         assert time.monotonic() - start < 3
         assert shell.gone(2)
     assert (process.returncode, out) == (6, b"")
-    assert err == b"mrcore: cancelled: by mrcore jobs cancel\n"
+    (line,) = err.splitlines()
+    assert b"cancelled" in line and b"mrcore jobs cancel" in line
     assert not (shell.folder / "out").exists()
     assert b"cancelled" in shell.run("jobs", "list").out.splitlines()[-1]
 

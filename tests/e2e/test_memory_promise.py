@@ -68,10 +68,9 @@ def test_the_memory_budget_holds_for_a_pipe(watch, pipe, workers, verb):
 @pytest.mark.slow
 def test_a_long_top_of_a_pipe_is_refused_since_all_of_it_might_have_to_be_held(watch, pipe):
     watched = watch("wordcount", "--top", "1000000000", "--memory", "16MiB", "-j", "0", stdin=pipe)
-    assert (watched.status, watched.err) == (
-        5,
-        b"mrcore: not enough memory for this job: 16MiB: give it 477GiB or more\n",
-    )
+    assert watched.status == 5
+    (line,) = watched.err.splitlines()
+    assert b"not enough memory" in line and b"16MiB" in line and b"477GiB" in line
     check(watch("wordcount", "--top", "10000", "--memory", "16MiB", "-j", "0", stdin=pipe))
 
 

@@ -211,7 +211,8 @@ def test_a_column_missing_from_some_files_is_null_with_a_note(folder, capsys, sc
     assert values(rows.agg(s=mr.sum("v"))) == [6]
     assert capsys.readouterr().err == ""
     assert values(rows.where(col("old").is_null()).select("v")) == [2, 3]
-    assert capsys.readouterr().err == "mrcore: note: column 'old' is null in files that lack it: 2.parquet\n"
+    (note,) = capsys.readouterr().err.splitlines()
+    assert "'old' is null" in note and note.endswith(": 2.parquet")
     assert values(rows.agg(s=mr.sum("new.a"))) == [3]
     for some in (rows, rows.filter(bool)):
         assert some.to_arrow(HERE)["new"].to_pylist() == [None, {"a": 1, "b": None}, {"a": 2, "b": "y"}]

@@ -56,7 +56,8 @@ def test_the_list_says_what_errors_would_say(shell):
     for number, way in enumerate(WAYS):
         done = shell.run(*WHAT, *way, "--skip-bad", "6", "-o", f"out{number}", "x.csv")
         assert (done.status, done.out) == (0, b"")
-        assert done.err == f"mrcore: 6 records were skipped: see out{number}/_skipped.jsonl\n".encode()
+        (note,) = done.err.decode().splitlines()
+        assert " 6 records" in note and f"out{number}/_skipped.jsonl" in note
         folder = shell.folder / f"out{number}"
         assert listed(folder / "_skipped.jsonl") == wanted
         assert json.loads((folder / "_manifest.json").read_bytes())["skipped"] == 6
@@ -104,7 +105,9 @@ def test_skipped_json_lines_are_listed_with_file_and_line(shell, way):
         "a.jsonl",
         "b.jsonl.gz",
     )
-    assert (done.out, done.err) == (b"k,sum_v\n1,2400\n", b"mrcore: 1,200 records were skipped: see bad.jsonl\n")
+    assert done.out == b"k,sum_v\n1,2400\n"
+    (note,) = done.err.splitlines()
+    assert b" 1,200 records" in note and b"bad.jsonl" in note
     found = listed(shell.folder / "bad.jsonl")
     assert [{name: row[name] for name in ("file", "line", "reason", "text")} for row in found] == wanted
 

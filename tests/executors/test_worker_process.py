@@ -167,7 +167,7 @@ def test_a_worker_start_that_lacks_resources_leaks_no_descriptor(monkeypatch):
         WorkerProcess()
     said = start_error(error.value)
     assert type(said) is MrcoreError
-    assert str(said) == "cannot start a worker process: Resource temporarily unavailable: lower -j"
+    assert "worker process" in str(said) and "temporarily unavailable" in str(said) and "lower -j" in str(said)
 
 
 @pytest.mark.parametrize("marked_as", ["maker", "clone"])

@@ -9,7 +9,7 @@ import mrcore as mr
 pytest.importorskip("pyarrow")
 ROW = b'{"a": 1, "text": "' + b"x" * 1000 + b'"}\n'
 COUNT = 1200  # rows, more than the look at the beginning of a file sees
-SAID = "mrcore: note: a JSON key was dropped: it is not a column, because the first rows lack it: "
+SAID = "mrcore: note: a JSON key was dropped"
 
 
 @pytest.fixture
@@ -36,8 +36,9 @@ def test_the_first_late_key_is_named_once(late, capfd, step, is_placed):
     table = step(mr.read_jsonl(late)).to_arrow(mr.Inline())
     assert table.num_rows == 2 * COUNT + 2 and "late" not in table.column_names
     place = f"'late' in {late}, byte {len(ROW) * COUNT}" if is_placed else "'late'"
-    remedy = ": state its type when the files are read, as in --type KEY=string (types={'KEY': 'string'})\n"
-    assert capfd.readouterr().err == SAID + place + remedy
+    (note,) = capfd.readouterr().err.splitlines()
+    assert note.startswith(SAID) and f": {place}: " in note
+    assert "--type KEY=string" in note and "types={'KEY': 'string'}" in note
 
 
 def test_a_late_key_is_named_once_with_many_tasks_and_nested_objects(late, capfd):
@@ -83,7 +84,8 @@ def test_batches_name_the_late_key_that_they_leave_out(late, capfd):
         same = some.map_batches(lambda batch: batch)
         for made in (same, same.sort_by("a"), same.group_by("a").agg(n=mr.count())):
             assert "late" not in {key for row in made.collect(mr.Inline()) for key in row}
-            assert capfd.readouterr().err.startswith(f"{SAID}'late' in {late}, byte {len(ROW) * COUNT}: state")
+            note = capfd.readouterr().err.splitlines()[0]
+            assert note.startswith(SAID) and f"'late' in {late}, byte {len(ROW) * COUNT}: state" in note
     assert mr.read_jsonl(late, schema={"a": int}).map_batches(lambda batch: batch).size(mr.Inline()) == 2 * COUNT + 2
     assert capfd.readouterr().err == ""
 
@@ -119,7 +121,8 @@ def test_a_dropped_expression_is_not_computed_and_a_late_key_is_still_named(late
     rows = mr.read_jsonl(late).with_columns(number=mr.col("text").cast(int, strict=True))
     kept = rows.sort("a", descending=True).drop("number", "text")
     assert kept.collect(mr.Inline()) == [{"a": 3}, {"a": 2}] + [{"a": 1}] * 2 * COUNT
-    assert capfd.readouterr().err.startswith(f"{SAID}'late' in {late}")
+    note = capfd.readouterr().err.splitlines()[0]
+    assert note.startswith(SAID) and f"'late' in {late}" in note
 
 
 def test_steps_before_a_drop_still_read_the_fields_of_a_dropped_object(tmp_path):

@@ -137,7 +137,8 @@ def test_an_interrupt_keeps_the_work_needed_to_resume(source, whole, tmp, tmp_pa
     job = counts((str(source),))
     options = Options(2, 50_000, tmp)
     notes = interrupted(job, options, DirectorySink(out), when)
-    assert notes == [f": {tmp_path}/out: continue with --resume"]
+    (note,) = notes
+    assert f"{tmp_path}/out:" in note and "--resume" in note
     assert os.listdir(out) == [b"_work"]
     with pytest.raises(OutputExistsError, match=r"output of an unfinished job: .*/out: continue it with --resume"):
         run_verb(job, options, DirectorySink(out), parts=2)

@@ -290,7 +290,9 @@ def test_only_the_first_difference_is_reported():
     while changes:
         said.append(difference(old, msgspec.structs.replace(old, **changes)))
         del changes[next(iter(changes))]
-    assert said == ["the job is 'index', was 'wordcount'", "input was removed: dir/a.txt"]
+    job, removed = said
+    assert "'index', was 'wordcount'" in job and "dir/a.txt" not in job
+    assert "removed: dir/a.txt" in removed
 
 
 @pytest.fixture

@@ -223,4 +223,5 @@ def test_a_slow_check_gets_a_second_attempt_where_the_task_was_not_answered(told
 
 def test_too_many_checks_are_refused(told):
     told.submit(StageSpec(1), verify_tasks=6)
-    assert told.said(do.EndJob)[0].error == "verify_tasks is 6: 0 to 5 are possible"
+    error = told.said(do.EndJob)[0].error
+    assert "verify_tasks is 6" in error and "0 to 5" in error

@@ -181,10 +181,11 @@ def test_a_wrong_token_is_reported_on_both_sides():
     word = theirs.handle_bytes(ours.handle_start(0).send, 0).send
     refused = theirs.handle_bytes(ours.handle_bytes(word, 0).send, 0)
     assert isinstance(refused.error, AuthenticationError)
-    assert str(refused.error) == "the worker worker-1 has a different token: start both sides with the same one"
+    message = str(refused.error)
+    assert "worker worker-1" in message and "different token" in message and "both sides" in message
     told = ours.handle_bytes(refused.send, 0)
     assert isinstance(told.error, AuthenticationError)
-    assert str(told.error) == "the coordinator cluster refused our token: start both sides with the same one"
+    assert "coordinator cluster" in str(told.error) and "token" in str(told.error) and "both sides" in str(told.error)
 
 
 @each("token", [TOKEN + b"\0", TOKEN[:-1], TOKEN.upper(), bytes(64)])

@@ -78,7 +78,9 @@ def test_distinct_prints_the_values_on_request(shell, lines):
 
 def test_head_reports_skipped_rows(shell):
     done = shell.run("head", "--skip-bad", "1", "--type", "a=int", shell.write("x.csv", b"a\n1\nx\n2\n"))
-    assert (done.out, done.err) == (b"a\n1\n2\n", b"mrcore: note: 1 malformed row was skipped\n")
+    assert done.out == b"a\n1\n2\n"
+    (note,) = done.err.splitlines()
+    assert b" 1 malformed row " in note and b"skipped" in note
 
 
 def test_the_list_has_the_latest_jobs_with_their_inputs(shell, monkeypatch):

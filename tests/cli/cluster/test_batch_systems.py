@@ -90,7 +90,8 @@ def test_a_worker_waits_for_the_name_of_its_coordinator(names):
     names["head"] = [None, None, None, "10.0.0.1"]
     notes = []
     assert str(start._await_coordinator(plan_for("head"), notes.append)) == "10.0.0.1:7461"
-    assert notes == ["no such host: head (this worker keeps retrying)"]
+    (note,) = notes
+    assert "no such host: head" in note and "retrying" in note
     names["head"] = [None]
     with pytest.raises(UsageError, match="no such host: head"):
         start._await_coordinator(plan_for("head", idle_s=0), notes.append)

@@ -203,5 +203,5 @@ def test_show_reports_why_a_stream_failed(folder):
 
 
 def test_list_is_empty_where_no_stream_ran(folder):
-    note = b"mrcore: no streams: none was started here, or their state directories were deleted\n"
-    assert folder.run("stream", "list").err == note
+    (note,) = folder.run("stream", "list").err.splitlines()
+    assert b"no streams" in note

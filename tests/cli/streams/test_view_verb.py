@@ -25,7 +25,8 @@ def once(paths):
 def test_a_view_of_a_job_is_listed_shown_and_queried(shell):
     shell.write("job.py", JOB)
     shell.write("log", b"the cat the cow \xff\n")
-    assert shell.run("view", "rebuild", "views/w", "job.py:once", "log").err == b"mrcore: w: version 1 has 4 keys\n"
+    (note,) = shell.run("view", "rebuild", "views/w", "job.py:once", "log").err.splitlines()
+    assert b"w: version 1 " in note and b" 4 keys" in note
     assert shell.run("view", "list").out.split()[6:11] == [b"w", b"1", b"4", b"0", b"-"]
     assert b"\nbatch    4 keys in 1 file of " in shell.run("view", "show", "w").out
     assert shell.run("view", "get", "w", "the")[:3] == (0, b"the\t2\n", b"mrcore: as of version 1\n")

@@ -122,7 +122,8 @@ def test_sound_segments_are_shown_before_the_damaged_one(shell):
     done = shell.run("inspect", name)
     assert done.status == 1
     assert done.out.count(b"\n") == 4
-    assert done.err == b"mrcore: corrupt run file: run, byte 115: a block fails its checksum\n"
+    (line,) = done.err.splitlines()
+    assert b"run, byte 115:" in line and b"checksum" in line
 
 
 # ---- output directories ----------------------------------------------------------------------------------

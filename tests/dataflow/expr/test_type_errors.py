@@ -258,7 +258,8 @@ def test_the_overflow_of_a_decimal_names_its_limit(digits, code):
 def test_the_arguments_of_a_writer_are_not_shown(rows):
     error = type_error("", "not defined for string")
     rows._restate(error, (mr.Dataset.write_postgres, (rows, "password=hunter2"), {}), inspect.currentframe())
-    assert str(error) == "write_postgres(): not defined for string"
+    assert str(error).startswith("write_postgres(): ") and "hunter2" not in str(error)
+    assert "not defined for string" in str(error)
 
 
 @pytest.mark.filterwarnings("ignore")

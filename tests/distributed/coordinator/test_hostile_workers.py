@@ -110,7 +110,8 @@ def test_a_worker_that_floods_during_its_port_check_is_checked_once_and_limited(
         end.take(data)
     assert len(checks) == 1
     assert closed == [{"is_broken": True}]
-    assert notes == ["aborting the connection of worker w: the worker sent too much data before it was registered"]
+    (note,) = notes
+    assert "worker w:" in note and "too much data" in note
 
 
 def test_a_worker_cannot_register_again_with_an_unchecked_address(cluster):

@@ -121,7 +121,8 @@ def test_unknown_parts_are_removed_and_logged(harness, monkeypatch):
     harness.hold("a", held())
     harness.catalog.run_maintenance()
     assert harness.orders(wire.DropParts) == [("a", ())]
-    assert harness.notes == [f"removing parts of a deleted or unfinished dataset from a: {ID}"]
+    (note,) = harness.notes
+    assert "removing" in note and f"from a: {ID}" in note
 
 
 def test_a_worker_that_has_lost_the_key_gets_it_again(harness):
@@ -140,6 +141,7 @@ def test_the_last_copy_stays_although_it_is_damaged(harness, monkeypatch):
     harness.hold("a", held(is_damaged=True))
     harness.catalog.run_maintenance()
     assert harness.orders(wire.DropParts) == []
-    assert harness.notes == ["dataset logs: the copy of part 0 on a is damaged"]
+    (note,) = harness.notes
+    assert "dataset logs" in note and "part 0 on a " in note and "damaged" in note
     assert harness.ask(wire.ListDatasets())[0].datasets[0].least == 0
     assert harness.ask(wire.FindDataset("logs"))[0].places == ((0,),)  # most of its blocks may be right

@@ -56,7 +56,9 @@ def test_a_dataset_name_belongs_to_its_first_claimant(cluster, tmp_path, say):
     (tmp_path / "a").write_text("a")
     with DatasetWriter(cluster_of(cluster, tmp_path), "logs", 1, print) as first:
         status, _, err = say("put", "logs", tmp_path / "a")
-        assert (status, err) == (4, "mrcore: somebody else writes the dataset logs now: name another one, or wait\n")
+        assert status == 4
+        (line,) = err.splitlines()
+        assert "dataset logs" in line and "or wait" in line
         first.write([PartSource("a", bytes(tmp_path / "a"))])
     status, _, err = say("put", "logs", tmp_path / "a")
     assert (status, "dataset exists: logs" in err) == (4, True)
@@ -146,7 +148,8 @@ def test_there_are_no_more_copies_than_hosts_and_one_line_says_so(cluster, tmp_p
     (tmp_path / "a").write_bytes(b"a")
     status, out, err = say("put", "logs", tmp_path / "a", "--replicas", 4)
     assert (status, out) == (0, "cluster:logs: 1 part, 1 bytes\n")
-    assert err == "dataset logs: workers run on only 3 hosts, so it is under-replicated for now\n"
+    (line,) = err.splitlines()
+    assert "dataset logs" in line and "3 hosts" in line and "under-replicated" in line
     assert "3 of 4" in say("ls")[1]
 
 

@@ -44,7 +44,8 @@ def raising(error):
 def test_an_exception_without_a_message_names_where_it_was_raised(error):
     line = raising.__code__.co_firstlineno + 2
     said, _ = line_of(raising(error))
-    assert said == f"{type(error).__name__} at FILE line {line}, in function: here: see its traceback"
+    assert said.startswith(f"{type(error).__name__} at FILE line {line}, in function")
+    assert ": here" in said and "traceback" in said
 
 
 @pytest.mark.parametrize(

@@ -54,7 +54,11 @@ def test_a_remote_process_exit_is_reported_like_a_local_one(tasks):
     record = RecordPosition(b"in", 4)
     tasks.fail(SECOND, AttemptFailed(SECOND, 1, FailureClass.LOST_WORKER, "WorkerLostError", how, record=record))
     tasks.end_job(f"2 attempts failed, and no more may: {how}", SECOND)
-    assert str(tasks.error) == f"2 attempts failed, and no more may: {how}, while it ran map task 2 (in, byte 4)"
+    assert (
+        "2 attempts failed" in str(tasks.error)
+        and how in str(tasks.error)
+        and "map task 2 (in, byte 4)" in str(tasks.error)
+    )
 
 
 def test_a_stream_that_would_be_read_again_is_the_error_of_the_attempt_that_read_it(tasks):

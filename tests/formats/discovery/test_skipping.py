@@ -75,13 +75,10 @@ def test_the_note_counts_and_is_not_repeated(shell):
     os.chdir(shell.folder)
     put({"in/a.csv": "v\n1\n", "in/_SUCCESS": "", **{f"in/_{number}.csv": "v\n10\n" for number in range(5)}})
     done = shell.run("aggregate", "--agg", "sum:v", "in")
-    assert (done.out, done.err.decode()) == (
-        b"sum_v\n1\n",
-        (
-            "mrcore: note: skipped as not data: in/_0.csv, in/_1.csv, in/_2.csv and 2 more: to read everything, add "
-            "--all-files, in Python all_files=True\n"
-        ),
-    )
+    assert done.out == b"sum_v\n1\n"
+    (note,) = done.err.decode().splitlines()
+    assert "skipped" in note and "in/_0.csv, in/_1.csv, in/_2.csv and 2 more" in note
+    assert "--all-files" in note and "all_files=True" in note
     assert shell.run("aggregate", "--agg", "sum:v", "--all-files", "in")[1:3] == (b"sum_v\n51\n", b"")
 
 

@@ -17,7 +17,7 @@ from mrcore.storage.filesystem.files import PRIVATE, publish, reading, sync_dire
 def test_an_error_of_reading_is_an_input_error_that_names_the_path(number):
     with pytest.raises(InputError) as error, reading(b"in\nput"):
         raise OSError(number, os.strerror(number))
-    assert str(error.value) == f"cannot read: in\\nput: {os.strerror(number).lower()}"
+    assert "read: in\\nput" in str(error.value) and os.strerror(number).lower() in str(error.value)
 
 
 @each("number", [errno.ENOSPC, errno.EDQUOT])

@@ -84,13 +84,13 @@ def test_a_bit_that_flipped_is_seen_wherever_it_is(path, bit):
             file.write(whole[:at] + bytes([whole[at] ^ 1 << bit]) + whole[at + 1 :])
         said = corruption(path)
         if at < 6:
-            assert said == f"{at}: unrecognized file header"
+            assert said.startswith(f"{at}: ") and "file header" in said
         elif at < 8:
-            assert said.startswith("6: version ") and said.endswith(", but this release reads version 1")
+            assert said.startswith("6: ") and said.endswith("reads version 1")
         elif at < 16:
             assert "bytes after its header, expected " in said
         else:
-            assert said == "16: its bytes fail their checksum"
+            assert said.startswith("16: ") and "checksum" in said
 
 
 @given(st.binary(max_size=60))

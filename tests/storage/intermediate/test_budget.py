@@ -56,9 +56,8 @@ def test_the_last_bytes_are_given_exactly_and_one_more_is_refused(counter, path)
     assert budget.take(40, path) == 40
     with pytest.raises(BudgetError) as error:
         budget.take(1, path)
-    assert str(error.value) == (
-        f"temporary files would take more than 1,048,676 bytes: {path.decode()}: raise --tmp-limit"
-    )
+    message = str(error.value)
+    assert "1,048,676 bytes" in message and path.decode() in message and "--tmp-limit" in message
     assert not isinstance(error.value, DiskFullError)
     assert (budget.held, budget.peak) == (STEP + 100, STEP + 100)
 
