@@ -69,7 +69,7 @@ class Link:
         """Waits for the next message and returns it.
 
         Raises:
-            Gone: the coordinator has exited.
+            CoordinatorExited: the coordinator has exited.
         """
         while not self._inbox:
             self._receive()

@@ -93,7 +93,7 @@ class EpochSinkContext(NamedTuple):
         memory: the sink's memory budget in bytes.
         sync: see :class:`mrcore.dataflow.streams.StreamOptions`.
         settled: returns the epoch up to which nothing is published again, even after a crash.
-        run_in_background: runs a function on the state's background thread, before the next journal compaction.
+        do_beside: runs a function on the state's background thread, before the next journal compaction.
         added: the program, if the sink also receives each epoch's partial aggregates per key.
         columns_since: epochs up to this one have different columns from ``files``.
         outages: retries calls to a server.

@@ -213,6 +213,7 @@ class ExternalSink(AtLeastOnceSink):
         return 0 if choice == "resend" else stored.rows
 
     def _commit(self, epoch: int, outputs: Sequence[Output]) -> None:
+        """Commits an epoch's staged files to the sink, retrying while its server is unavailable."""
         checksum = self._cursor_checksum(epoch, outputs)
         files = self._prepared.pop(tuple(outputs), None) or merge_lazily(self.staged, outputs, self._context.files)
         with self._lock:
@@ -240,7 +241,7 @@ class ExternalSink(AtLeastOnceSink):
         self._cursor = SinkCursor(epoch, rows.checksum)
 
     def _open(self) -> None:
-        """Connects to the sink, and validates and adopts its cursor."""
+        """Connects to the sink, and validates and adopts its cursor: its record of the last committed epoch."""
         cursor = self._connection.open()
         self._check_destination()
         if self._kind == "none":
@@ -306,7 +307,7 @@ class ExternalSink(AtLeastOnceSink):
             )
 
     def _replace_expired(self) -> SinkCursor:
-        """Rebuilds an expired cursor from the state, stores it in the sink, and returns it.
+        """Rebuilds the sink's expired cursor (its last committed epoch) from the state, then stores and returns it.
 
         Raises:
             UsageError: the sink may have later epochs, and the user has not chosen where to resume.
