@@ -122,9 +122,10 @@ cdef class GroupWriter:
             self.distribute(NULL)
 
     def add_values(self, GroupTable table not None, uint32_t series, KeySketch sketch=None):
-        """Writes the records of a sorted series from a table of value counts.
+        """Writes a shuffle record for each distinct value of each group, from a table that counts these values.
 
-        The table must use partial aggregates, and have the value as the last column of its key.
+        ``series`` identifies the sorted sequence of values to which the records belong; an aggregate such as a quantile
+        reads it. The table must use partial aggregates, and have the value as the last column of its key.
         """
         cdef size_t next = 0
         if not table.table.has_partials or not table.table.by_count or table.table.apart:
@@ -148,7 +149,7 @@ cdef class GroupWriter:
             self.distribute(<uint8_t *>self.sketch.registers.address if table.table.series == NULL else NULL)
 
     def add_logs(self, GroupTable table not None, ValueLogs logs not None):
-        """Adds the logged values of the table's groups, and empties the logs."""
+        """Writes the values that ``logs`` has buffered for the table's groups to the shuffle, and empties the logs."""
         cdef _c.mr_list_cursor cursor
         cdef _c.mr_value_log *log
         cdef size_t index

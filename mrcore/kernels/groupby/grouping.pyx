@@ -292,7 +292,7 @@ cdef class SeriesTable(GroupTable):
         self.open(by, &self.counts, bytes_max, True)
 
     def choose(self, uint32_t series, uint64_t task, uint64_t row):
-        """Selects the series to which the next rows are added.
+        """Selects the series (the per-group sequence of one column's values) to which the next rows are added.
 
         Args:
             task: the task number. Tasks are numbered in input order.

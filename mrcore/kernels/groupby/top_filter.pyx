@@ -91,7 +91,11 @@ cdef class TopFilter:
         return columns if count == columns.rows else take_rows(columns, self.selection, count, self.kept)
 
     cdef int offer(self, Columns columns, size_t row) except -1:
-        """Records a row as a candidate for the bound, as ``(normalized key, memory size, key values)``."""
+        """Records a row as a candidate for the bound, the sort key at which the filter starts to drop rows.
+
+        A candidate is ``(normalized key, memory size, key values)``. The row is skipped if memory is full or its key is
+        too long.
+        """
         cdef mr_flat_batch batch
         cdef const mr_column *column
         cdef uint8_t *scratch = <uint8_t *>self.scratch.address
@@ -115,7 +119,7 @@ cdef class TopFilter:
         return 0
 
     cdef int tighten(self) except -1:
-        """Keeps the first ``limit`` candidates, and makes the last of them the bound."""
+        """Keeps the first ``limit`` sampled sort keys. The last of them becomes the cutoff for later rows."""
         cdef size_t index
         self.candidates.sort()
         for _, size, _ in self.candidates[self.limit:]:
