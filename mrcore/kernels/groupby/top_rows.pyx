@@ -111,7 +111,7 @@ cdef class TopPacker:
         self.table.clear()
 
     cdef int filter_and_send(self, Columns columns, size_t row, size_t stop, bint has_groups) except -1:
-        """Encodes the sort keys of rows ``[row, stop)``, and sends the rows that pass their group's heap.
+        """Encodes the sort keys of rows ``[row, stop)``, and shuffles the rows that may be among their group's top.
 
         Without ``has_groups``, the rows have no group numbers, and all are sent.
         """
