@@ -300,7 +300,8 @@ NOINLINE static uint64_t hash_from_241(const uint8_t *data, size_t len, uint64_t
     return hash_stripes(data, len, secret);
 }
 
-/* The shortest lengths are tested first, because most keys are short words of text. */
+/* Returns the XXH3-64 hash of data[0, len). Short lengths are tested first, because most keys are short words of text.
+ */
 uint64_t mr_hash_xxh3(const uint8_t *data, size_t len, uint64_t seed)
 {
     if (len <= 16) {
@@ -460,6 +461,7 @@ mr_hash128 mr_hash_xxh3_128(const uint8_t *data, size_t len)
 }
 
 #if defined(__x86_64__)
+/* Adds consecutive 64-byte stripes of input to the eight XXH3 accumulators, four accumulators at a time. */
 MR_TARGET_AVX2 static void accumulate_stripes_avx2(uint64_t lane[LANES], const uint8_t *data, size_t stripes,
                                                    const uint8_t *secret)
 {

@@ -95,19 +95,20 @@ static inline uint64_t mr_word_padded(const uint8_t *key, size_t len)
     return (mr_load64_be(key) & mr_word_masks[capped_len]) + capped_len + 1;
 }
 
-/* Returns whether a prefix word contains its entire key, that is, the key has at most seven bytes. */
+/* Returns whether a prefix word (a key's first seven bytes and a length tag) contains the entire key. */
 static inline int mr_word_is_whole(uint64_t word)
 {
     return (word & 0xFF) < MR_WORD_MORE;
 }
 
-/* Returns the length of a key that fits entirely in its prefix word. */
+/* Returns the length of a key of up to seven bytes that is packed into `word`, whose lowest byte is the length plus 1.
+ */
 static inline size_t mr_word_length(uint64_t word)
 {
     return (word & 0xFF) - 1;
 }
 
-/* Extracts a key that fits entirely in its prefix word. Writes eight bytes; the first mr_word_length() are the key. */
+/* Unpacks a key of up to seven bytes from `word`. Writes eight bytes; the first mr_word_length() are the key. */
 static inline void mr_word_store(uint64_t word, uint8_t out[8])
 {
 #if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
@@ -127,8 +128,8 @@ static inline const uint8_t *mr_ref_key(mr_ref ref, size_t *len)
     return key;
 }
 
-/* Returns the key of an entry and sets *len. A key of up to seven bytes is stored inline, and is copied to `scratch`.
- */
+/* Returns the key of an entry and sets *len. A key of up to seven bytes is stored in the entry itself, and is copied to
+ * `scratch`. */
 static inline const uint8_t *mr_entry_key(const mr_entry *entry, uint8_t scratch[8], size_t *len)
 {
     if (mr_word_is_whole(entry->word)) {

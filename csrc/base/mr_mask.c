@@ -13,6 +13,7 @@ static uint64_t pack_top_bits(uint64_t top_bits)
     return (top_bits >> 7) * 0x0102040810204080ull >> 56;
 }
 
+/* For each 64-byte lane of text, writes one bit mask per wanted byte, marking where that byte occurs. */
 void mr_mask_scalar(const uint8_t *text, size_t lanes, const uint8_t *wanted, uint64_t *masks)
 {
     for (; lanes; lanes--, text += MR_MASK_LANE, masks += MR_MASK_BYTES) {
@@ -34,6 +35,7 @@ void mr_mask_scalar(const uint8_t *text, size_t lanes, const uint8_t *wanted, ui
     }
 }
 
+/* For each 64-byte lane of text, writes four bit masks: quotes, backslashes, structural characters and LF. */
 void mr_mask_json_scalar(const uint8_t *text, size_t lanes, uint64_t *masks)
 {
     static const uint8_t kind[128] = {['"'] = 1, ['\\'] = 2, ['{'] = 3, ['}'] = 3, ['['] = 3,
@@ -74,7 +76,8 @@ MR_TARGET_AVX512 void mr_mask_avx512(const uint8_t *text, size_t lanes, const ui
     }
 }
 
-/* Setting bit 0x20 maps [ to { and ] to }, and no other byte to either, so two comparisons find all four brackets. */
+/* For each 64-byte lane of text, writes four bit masks: quotes, backslashes, structural characters and LF. Setting bit
+ * 0x20 maps [ to { and ] to }, and no other byte to either, so two comparisons find all four brackets. */
 MR_TARGET_AVX2 void mr_mask_json_avx2(const uint8_t *text, size_t lanes, uint64_t *masks)
 {
     const __m256i quote = _mm256_set1_epi8('"'), backslash = _mm256_set1_epi8('\\'), newline = _mm256_set1_epi8('\n');
