@@ -99,7 +99,7 @@ class Locations:
 
 
 def entry_of(job: str, stage: int, task: int) -> str:
-    """Returns the key of the entry with the output of a task."""
+    """Returns the key of the hash ring entry that records where a task's output is. ``BLOCK`` tasks share an entry."""
     return task_name(job, stage, task // BLOCK * BLOCK)
 
 

@@ -184,6 +184,7 @@ class MemberNode:
             self.ring.join(ring, [parse_contact(contact).member for contact in contacts])
 
     def _invite(self, invitation: Invitation, recipient: Contact) -> None:
+        """Sends a worker a request to create, join or leave the hash ring."""
         texts = [
             [str(contact._replace(ring=0)) for contact in contacts]
             for contacts in (invitation.first, invitation.contacts)
@@ -231,6 +232,7 @@ class MemberNode:
             self._note(f"a message to other members was not sent: {clipped(describe_exception(error), TEXT_MAX)}")
 
     def _work(self, now_ns: int) -> None:
+        """Runs the due timers of gossip, connections and the hash ring, and updates the ring's routes and members."""
         if now_ns >= self._gossip.due_ns:
             self._execute_actions(self._gossip.pass_time(now_ns))
         self._connections.expire_connections(now_ns)

@@ -46,7 +46,7 @@ GONE_S = 30.0
 ASKED_BYTES_MAX = 8 << 20
 """Requests for file pieces are ignored while this many bytes are queued for the client.
 
-It retries, perhaps elsewhere.
+The client then retries, perhaps with another coordinator.
 """
 HELD_BYTES_MAX = 256 << 20
 """The limit on a client's unacknowledged output.
@@ -146,7 +146,11 @@ class ClientSessions:
                 self._owner.take_blobs(link.name, message)
 
     def _handle_subscription(self, link: IncomingConnection, message: Listen) -> None:
-        """Authenticates a subscription, drops acknowledged pieces, and resends the rest if it is a new one."""
+        """Handles a client's subscription to its output, which also acknowledges the output received so far.
+
+        Verifies the client's signature, and drops the acknowledged output from the buffer. On a new connection, resends
+        the rest.
+        """
         public_key = key_of_client(message.client)
         if not self._signatures.holds(public_key, subscription_statement(self._binding), message.proof):
             raise AuthenticationError("the client subscribed in another client's name")
@@ -186,6 +190,7 @@ class ClientSessions:
             self._lose(link.name, client, is_broken=False)
 
     def _lose(self, name: str, client: _Client, *, is_broken: bool) -> None:
+        """Discards a client's session, and notifies the coordinator that the client is gone."""
         del self._clients[name]
         self._owner.on_client_lost(name, client.number, is_broken=is_broken)
 

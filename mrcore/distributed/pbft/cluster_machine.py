@@ -191,7 +191,7 @@ class ClusterMachine:
         self._loop.run(life.time_ns)
 
     def _restart_from_ledger(self) -> None:
-        """Closes the server, and starts the next incarnation from its final ledger."""
+        """Closes the server, and starts a fresh one from a snapshot of its ledger (the scheduler's durable state)."""
         ledger = self._server.coordinator.scheduler.snapshot()
         self._server.close()
         self._flush_all_output()
@@ -286,6 +286,10 @@ class ClusterMachine:
         return results
 
     def _execute_request(self, client: str, data: bytes) -> bytes:
+        """Decodes and executes one request: a client's data, or a coordinator's report of lost clients.
+
+        Returns ``DONE``, ``REFUSED`` or ``UNKNOWN``.
+        """
         try:
             message = decode_ordered(data)
         except ProtocolError:
@@ -349,7 +353,10 @@ class ClusterMachine:
         del self._callers[caller.name]
 
     def _handle_lost_clients(self, coordinator: str, message: Noticed) -> bytes:
-        """Records that a coordinator lost some clients. Since f may lie, f + 1 reports close a connection."""
+        """Records that a coordinator has lost its connections to some clients.
+
+        Up to f coordinators may be faulty, so a client is disconnected only after f + 1 have reported it.
+        """
         needed = self._facts.members.faulty + 1
         for client, number, is_broken in message.gone:
             caller = self._callers.get(client)
