@@ -38,7 +38,8 @@ static int64_t read_int(cursor *in, size_t size)
     return number;
 }
 
-/* Returns the outcome of a parsing step: truncation takes precedence, then `error` unless `is_valid`. */
+/* Returns the outcome of a parsing step: MR_FASTTEXT_TRUNCATED if the input ran out, otherwise `error` if `is_valid` is
+ * 0, and otherwise success. */
 static mr_fasttext_fault parse_result(const cursor *in, int is_valid, mr_fasttext_fault error)
 {
     if (in->is_truncated)
@@ -101,8 +102,8 @@ static mr_fasttext_fault read_dictionary(mr_fasttext *model, cursor *in)
     return parse_result(in, 1, MR_FASTTEXT_DICTIONARY);
 }
 
-/* Reads a product quantizer for vectors of `dim` floats. Returns its centroids, or NULL if its sizes are inconsistent.
- */
+/* Reads a product quantizer for vectors of `dim` floats. Returns its centroids, or NULL if its stored sizes are
+ * inconsistent. */
 static const uint8_t *read_quantizer(cursor *in, int64_t dim, int32_t *parts, int32_t *part_dim)
 {
     const int64_t stored_dim = read_int(in, 4);

@@ -37,8 +37,8 @@ void mr_grams_append(mr_gram_total *last, const mr_words *words)
     }
 }
 
-/* Moves `start` back until the words [start, end) weigh at least `english_words` English words. Returns the new start,
- * or MR_GRAM_NONE if the text is too short. */
+/* Moves `start` back until the words [start, end) hold at least as much text as `english_words` English words. Returns
+ * the new start, or MR_GRAM_NONE if the text is too short. */
 static inline size_t extend_back(const mr_gram_total *totals, size_t start, size_t end, unsigned english_words)
 {
     while (totals[end].weight - totals[start].weight < english_words * MR_WEIGHT_WORD)
@@ -53,9 +53,9 @@ static inline unsigned tail_words(const mr_grams *grams, unsigned limit)
     return grams->n < limit ? grams->n : limit;
 }
 
-/* Returns the start of the n-gram suffix (tail) that the Bloom filter holds. [start, end) is the shorter tail used for
- * scripts without spaces; it is extended if it has no word of such a script. Returns MR_GRAM_NONE if the text is too
- * short for that. */
+/* Returns the start of the n-gram suffix to look up in the Bloom filter. The words [start, end) are enough for a script
+ * without spaces, such as Chinese. If they are all in scripts with spaces, the suffix must be longer, so `start` moves
+ * back. Returns MR_GRAM_NONE if the text is too short for that. */
 static inline size_t extend_spaced_tail(const mr_grams *grams, const mr_gram_total *totals, size_t start, size_t end)
 {
     int is_spaced = totals[end].weight - totals[start].weight == (end - start) * MR_WEIGHT_WORD;
@@ -73,7 +73,8 @@ size_t mr_grams_tail_start(const mr_grams *grams, const mr_gram_total *totals, s
     return start == MR_GRAM_NONE ? start : extend_spaced_tail(grams, totals, start, end);
 }
 
-/* Slides the window of running totals: keeps the last MR_GRAM_MAX words, and appends the words of the current piece. */
+/* Slides the window of prefix hashes and weights: keeps the last MR_GRAM_MAX words, and appends the buffered `words`.
+ */
 static void move_window(mr_gram_window *window, const mr_words *words)
 {
     if (!words->before) {

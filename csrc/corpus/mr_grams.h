@@ -45,7 +45,8 @@ void mr_grams_init(mr_grams *grams, unsigned n);
 /* Returns whether the text may contain a script without spaces. If not, every word weighs one English word. */
 int mr_grams_needs_weights(const uint8_t *text, size_t size);
 
-/* Appends a running total for each word of the current piece after `last`, the total of all earlier words. */
+/* Appends a running total (prefix hash and weight) for each word in the buffer of `words`. They are written after
+ * `last`, the total of all earlier words. */
 void mr_grams_append(mr_gram_total *last, const mr_words *words);
 
 /* Copies one word between two arrays of running totals (prefix hash and weight). The word is the step from total[-1] to
@@ -69,9 +70,9 @@ static inline uint64_t mr_grams_hash(const mr_grams *grams, const mr_gram_total 
     return totals[end].hash - totals[start].hash * grams->powers[end - start];
 }
 
-/* Advances the window to the current piece, and tests each tail that ends in it against a Bloom filter of mask + 1
- * words. Writes the end index of each hit to `ends`, and returns the number of hits. Must be called for every piece of
- * a text, in order. */
+/* Adds the buffered `words` to the window, and tests the n-gram suffix that ends at each of them against a Bloom filter
+ * of mask + 1 words. Writes the end index of each hit to `ends`, and returns the number of hits. Must be called each
+ * time that `words` is refilled. */
 size_t mr_grams_probe(const mr_grams *grams, mr_gram_window *window, const mr_words *words, const uint64_t *filter,
                       size_t mask, uint16_t *ends);
 

@@ -18,7 +18,7 @@ static const struct {
 
 #define PHRASES (sizeof phrases / sizeof *phrases)
 
-/* Returns the kind of the listed phrase that starts the text, ignoring ASCII case, or 0 if there is none. */
+/* Returns the kind of the entry of `phrases` with which the text starts, ignoring ASCII case, or 0 if there is none. */
 static unsigned phrase_at(const uint8_t *text, size_t size)
 {
     for (size_t p = 0; p < PHRASES; p++)
@@ -28,8 +28,8 @@ static unsigned phrase_at(const uint8_t *text, size_t size)
     return 0;
 }
 
-/* Returns the OR of the kinds of all listed phrases in a line. Candidates are found 16 positions at a time by comparing
- * bytes 0, 4 and 9 of each phrase. */
+/* Searches a line for the entries of `phrases`, such as "lorem ipsum", and returns the OR of the kinds found.
+ * Candidates are found 16 positions at a time by comparing bytes 0, 4 and 9 of each phrase. */
 static unsigned phrases_in(const uint8_t *line, size_t size)
 {
     unsigned kinds = 0;
