@@ -102,6 +102,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         self.loop.soon(lambda: self.loop.add(self))
 
     def _assemble(self, disk: PbftDisk, secret: bytes, config: PbftConfig) -> None:
+        """Creates the coordinator's components: file replication, client sessions, the replica and its peer links."""
         options = self._options
         members = self._members
         folder = self._options.folder
@@ -159,15 +160,14 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         if action.is_active:
             self._note(f"coordinator {action.primary + 1} leads in view {action.view}")
 
-    # ---- state machine output: see mrcore.distributed.pbft.cluster_machine.MachineEffects
-    # -------------------------------
+    # ---- state machine output: see mrcore.distributed.pbft.cluster_machine.MachineEffects ----
 
     def emit_output(self, client: str, connection: int, number: int, data: bytes, *, is_over: bool) -> None:
         """Sends a reply to a client."""
         self._client_sessions.send_output(client, Said(connection, number, data, is_over))
 
     def forget(self) -> None:
-        """Drops buffered replies and pins, because the state machine will emit them again."""
+        """Drops buffered replies and unpins job files before a replay, which repeats the replies and the pins."""
         self._client_sessions.forget()
         pinned = self._pinned
         self._pinned = {}

@@ -167,6 +167,7 @@ class PbftRunner:
         return ()
 
     def _written(self, last: Write, error: Exception | None) -> None:
+        """Reports to the replica that its disk writes up to ``last`` are durable, or stops it if they failed."""
         if error is not None:
             self._fail(error)
             return
@@ -180,7 +181,10 @@ class PbftRunner:
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------------
 
     def _due_ns(self) -> int:
-        """Returns when to submit the next tick or report of lost clients, or 0 if none is needed."""
+        """Returns the monotonic time at which this coordinator should submit a request of its own, or 0 for never.
+
+        Such a request reports lost clients, which is due at once, or advances the clock of an idle state machine.
+        """
         requests = self.replica.execution.requests
         if requests.last(self._name) < self._last_request:
             return 0  # the previous request is still pending, and the replica handles its retries
@@ -201,7 +205,7 @@ class PbftRunner:
         return max(0.0, (min(due) - time.monotonic_ns()) / 1e9)
 
     def work(self, now_ns: int) -> None:
-        """Fires the replica's timers, and submits a tick with any lost clients when one is due."""
+        """Fires the replica's timers. When due, submits a request that advances the clock and reports lost clients."""
         if self._has_failed:
             return
         if now_ns >= self.replica.due_ns:

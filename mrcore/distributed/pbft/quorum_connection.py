@@ -38,11 +38,11 @@ class QuorumConnection:
 
     @property
     def waiting(self) -> int:
-        """Bytes that have not been ordered yet."""
+        """The number of queued bytes that have not been submitted to the coordinators yet."""
         return len(self._unsent)
 
     def send(self, data: bytes) -> None:
-        """Queues bytes to be ordered.
+        """Queues bytes to be submitted to the coordinators as a PBFT request.
 
         Raises:
             BrokenPipeError: the connection is closed.
@@ -99,7 +99,7 @@ class QuorumConnection:
             os.eventfd_write(self.fd, 1)
 
     def take(self, size_max: int) -> bytes:
-        """Removes and returns the next bytes to be ordered."""
+        """Removes and returns up to ``size_max`` queued bytes for the next PBFT request."""
         data = bytes(self._unsent[:size_max])
         del self._unsent[:size_max]
         return data
