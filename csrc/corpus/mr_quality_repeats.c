@@ -148,8 +148,9 @@ static uint64_t top_characters(const mr_quality_text *text, uint32_t n, uint32_t
     return ((best >> 32) + 1) * (characters_of_words(text, position, position + n) + n - 1);
 }
 
-/* Returns a cheap upper bound on top_characters() for every n. Each position adds the size of its longest n-gram to a
- * bucket chosen by its first two words, so all occurrences of an n-gram share a bucket. */
+/* Returns a cheap upper bound, valid for every n, on the characters in all occurrences of the most frequent n-gram.
+ * Each position adds the size of its longest n-gram to a bucket chosen by its first two words, so all occurrences of an
+ * n-gram share a bucket. */
 static uint64_t top_bound(const mr_quality_text *text)
 {
     const ngram_table bigrams = {.prefixes = text->prefixes, .power = MR_QUALITY_BASE * MR_QUALITY_BASE, .n = 2};

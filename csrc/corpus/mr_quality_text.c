@@ -84,9 +84,9 @@ ALWAYS_INLINE classes classify(const uint8_t *data, uint32_t remaining, range_fn
     return is;
 }
 
-/* Returns a mask of the characters that continue the current word when symbols count as separate words. These are the
- * later characters of an alphanumeric run, which may contain single joiners (. _ / ' : @), and of a run of dots or
- * dashes. */
+/* Returns a mask of the characters that do not start a new word when symbols count as separate words. These are all but
+ * the first character of a run of alphanumerics, of dots or of dashes. An alphanumeric run may contain single joiners
+ * (. _ / ' : @), as in "don't". */
 ALWAYS_INLINE uint64_t word_continuations(const uint8_t *data, uint32_t remaining, const classes *is, carries *carry)
 {
     uint64_t joined = is->alphanumeric, candidates = propagate(joined, is->continuation, &carry->alphanumeric);

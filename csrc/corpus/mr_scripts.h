@@ -70,8 +70,8 @@ static inline unsigned mr_scripts_weight_alone(uint32_t point)
     return 0;
 }
 
-/* Returns the weight, in sixtieths of an English word, of a word (see mr_shingles.h) that starts with this code point.
- */
+/* Returns how much text a word (see mr_shingles.h) that starts with this code point represents, in sixtieths of an
+ * English word. */
 static inline unsigned mr_scripts_weight(uint32_t point)
 {
     if (point - 0xF00 < 0x100) /* Tibetan has no spaces, but a punctuation mark after each syllable */

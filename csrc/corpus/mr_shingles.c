@@ -160,8 +160,8 @@ uint64_t mr_words_shingle(const mr_words *words, unsigned n, size_t end)
     return shingle_hash(words, n, base_power(n), end);
 }
 
-/* Writes the hash of each n-gram that ends in the current piece, and returns their count. No n-gram ends at the first n
- * - 1 words of a text. */
+/* Writes the hash of each n-gram that ends at a buffered word, and returns their count. The first n - 1 words of a text
+ * end no n-gram. */
 INLINE size_t all_shingles(const mr_words *words, unsigned n, uint64_t *restrict out)
 {
     size_t first = words->before < n ? n - 1 - words->before : 0,
@@ -176,8 +176,8 @@ INLINE size_t all_shingles(const mr_words *words, unsigned n, uint64_t *restrict
     return count;
 }
 
-/* Tests the current piece's n-grams against a Bloom filter of mask + 1 words. Writes the index of each hit's last word
- * to `hit_words`, and returns the number of hits. */
+/* Tests the n-grams that end at the buffered words against a Bloom filter of mask + 1 words. Writes the index of each
+ * hit's last word to `hit_words`, and returns the number of hits. */
 INLINE size_t probe(const mr_words *words, unsigned n, const uint64_t *filter, size_t mask, uint16_t *hit_words)
 {
     uint64_t hashes[MR_SHINGLES_WORDS], bits[MR_SHINGLES_WORDS];

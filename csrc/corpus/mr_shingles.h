@@ -63,10 +63,10 @@ static inline uint64_t mr_shingles_bits(uint64_t hash)
     return UINT64_C(1) << (hash >> 58) | UINT64_C(1) << (hash >> 52 & 63) | UINT64_C(1) << (hash >> 46 & 63);
 }
 
-/* Starts reading a text. Call mr_shingles_path.next to get the first piece. */
+/* Starts splitting a text into words. Call mr_shingles_path.next to buffer the first of them. */
 void mr_words_begin(mr_words *words, const uint8_t *text, size_t size);
 
-/* Returns the hash of the n words before index `end` of the current piece. At least n words of the text must precede
+/* Returns the hash of the n words before index `end` of the buffered words. At least n words of the text must precede
  * it. */
 uint64_t mr_words_shingle(const mr_words *words, unsigned n, size_t end);
 
