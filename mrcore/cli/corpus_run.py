@@ -255,6 +255,7 @@ class _ListFile(os.PathLike[str]):
 
 
 def _quality_step(arguments: argparse.Namespace, field: str) -> steps.Quality:
+    """Returns the quality filter for the column ``field``, built from the options of ``mrcore quality``."""
     from mrcore.corpus.quality_rules import quality_rules
     from mrcore.plan.stop_words import read_words
 

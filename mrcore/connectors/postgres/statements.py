@@ -116,8 +116,9 @@ class Statements:
         return text or quoted(name)
 
     def apply(self, source: str) -> str:
-        """Returns the SQL that inserts, upserts or deletes the rows of ``source``, which is shaped like the staging
-        table.
+        """Returns the SQL that inserts, upserts or deletes the rows of ``source`` in the target table.
+
+        ``source`` has the columns of the staging table. If several rows have the same key, the last one wins.
         """
         layout = self._layout
         names = listed(self._conversions)
@@ -148,7 +149,7 @@ class Statements:
         return f"{self._delete(f'(select {key} from ({changes}) c where {self._is_deleted}) r')}; {upsert}"
 
     def _replaced_sessions(self, rows: str) -> str:
-        """Returns a query with a deletion for each session that a row replaces.
+        """Returns a query with a deletion for each session window that was merged into one of ``rows``.
 
         A row that replaces its own key updates it instead, which keeps the columns that only the table has.
         """
@@ -192,7 +193,7 @@ def create_table(name: TableName, layout: RowLayout, server_version: int) -> str
 
 
 def _conversions(table: Table, layout: RowLayout, place: str) -> dict[str, str]:
-    """Returns the SQL :func:`conversion` of each column to write.
+    """Returns, for each column to write, the SQL expression that converts it, or "" if none is needed.
 
     Raises UsageError if the rows do not fit the table.
     """
