@@ -1,7 +1,7 @@
 """Runs a command line, and turns its errors into a message and an exit status.
 
 Data goes to standard output, everything else to standard error. An error is one line, ``mrcore: what: where: what to
-do``. Tracebacks of mrcore's own code are shown only with ``-v``. Each command (``verb`` in the code) is a module of
+do``. Tracebacks of mrcore's own code are shown only with ``-v``. Each command (``verb`` in the code) has a module in
 this package with ``add_parser`` and ``run``, and imports the rest of mrcore only when it is used.
 """
 

@@ -116,7 +116,7 @@ class ServedStream:
                         self._guard_store(claims=True)
 
     def _end(self, status: int, *, is_asked: bool) -> StreamEnd:
-        """Returns the stream's outcome: drained, stopped or failed. ``expects_answer`` means a stop signal arrived."""
+        """Returns the stream's outcome: drained, stopped or failed. ``is_asked`` means a stop signal arrived."""
         from mrcore.errors import MrcoreError, plain_text
         from mrcore.service.stream_folder import StreamEnd
         from mrcore.storage.job_history.stream_records import record_by_id
