@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 
 
 def open_live_part(end: ServedEnd, place: EpochSinkContext, state_path: bytes, cut: int | None) -> LivePart | None:
-    """Opens the live part of a view, creating it unless an earlier run did.
+    """Opens a view's live part (the files to which this stream adds its epochs), creating it if necessary.
 
     Args:
         state_path: a path in the state directory: the live part itself, or a marker file which records that it was
@@ -67,7 +67,7 @@ def open_live_part(end: ServedEnd, place: EpochSinkContext, state_path: bytes, c
 
 
 def _open_in_view(end: ServedEnd, place: EpochSinkContext, marker_path: bytes) -> LivePart:
-    """Opens or creates, and locks, this stream's live part in the view's own directory."""
+    """Opens or creates, and locks, the files that this stream writes in the view's directory (its live part)."""
     shown_path = shown(end.at)
     with writing(end.at):
         os.makedirs(end.at, exist_ok=True)
@@ -102,7 +102,7 @@ def _open_in_view(end: ServedEnd, place: EpochSinkContext, marker_path: bytes) -
 
 
 def _notes_of(end: ServedEnd, place: EpochSinkContext, rank: int, since: int) -> StreamNotes:
-    """Builds the metadata document of a new live part."""
+    """Builds the metadata document of a new live part, the files to which a stream adds a view's rows."""
     added = None if place.added is None else added_form(place.added, place.number, end.rows.key)
     form = added or newest_form(end.plan, end.rows.key)
     refusal = "" if added else inexact_view_reason(end.plan, end.rows.key)
@@ -113,7 +113,7 @@ def _notes_of(end: ServedEnd, place: EpochSinkContext, rank: int, since: int) ->
 
 
 def _renew_digest(folder: bytes, end: ServedEnd) -> None:
-    """Updates the stored digest of the steps after an upgrade, because batch jobs compare it with their own."""
+    """Updates the stored digest of the plan's steps after an upgrade, because batch jobs compare it with theirs."""
     path = os.path.join(folder, STREAM)
     with directory_mutex(folder):
         notes = read_document(path, StreamNotes)
@@ -170,7 +170,7 @@ class LivePart:
             ) from error
 
     def publish(self, epoch: int, paths: Sequence[bytes], watermark: int) -> None:
-        """Adds an epoch's staged files to the live part, unless it already has that epoch."""
+        """Adds an epoch's staged files to the view's files, unless they already include that epoch."""
         if epoch > self._epoch:
             if is_wanted := bool(paths) and self._files.wants(epoch):
                 self._files.add(epoch, self._records(paths))
@@ -206,14 +206,17 @@ class LivePart:
             files.publish([part.name for parts in self._pins.values() for part in parts])
 
     def cut(self, epoch: int, watermark: int) -> bytes:
-        """Starts a new generation after a durably journaled epoch. Returns the live part's directory."""
+        """Starts a new generation of the view's files, so that a batch job can replace the rows up to ``epoch``.
+
+        The epoch must be durably journaled. Returns the directory of the files.
+        """
         self._files.cut(epoch, watermark)
         self._publish_progress(epoch, watermark)
         wait_for_reader_caches()
         return self._files.folder
 
     def take_over(self) -> None:
-        """Makes the live part the current version of the view, if it is waiting to replace an older one."""
+        """Switches the view's readers to this stream's files, if those are waiting to replace an older version."""
         if self.is_behind:
             take_over(self._files.folder, self._files.notes)
             self.is_behind = False
@@ -227,7 +230,7 @@ class LivePart:
         return (name,)
 
     def _write(self, name: str, live: Live) -> None:
-        """Syncs the live part's files, and writes their list to the checkpoint file ``name``."""
+        """Syncs the view files that ``live`` lists, and writes that list to the checkpoint file ``name``."""
         if self._context.sync != "none":
             self._files.sync(live.parts)
         write_state(os.path.join(self._context.runs, name.encode()), msgspec.msgpack.encode(live))
@@ -248,7 +251,7 @@ class LivePart:
 
 
 def _unlock_and_sweep(lock: int, view: bytes) -> None:
-    """Releases a live part's lock, and removes the view's obsolete versions."""
+    """Releases the lock on this stream's view files, and removes the view's obsolete versions."""
     os.close(lock)
     with contextlib.suppress(MrcoreError), directory_mutex(view):  # the next switch tries again
         if (current := read_current(view)) is not None:

@@ -81,6 +81,7 @@ class _Replayed:
             raise CorruptionError(f"invalid list of replayed files: {shown(self._path)}: {remedy}") from error
 
     def add(self, epoch: int, outputs: Sequence[Output]) -> None:
+        """Stores the file list of a replayed epoch, and drops the lists of epochs that cannot be replayed again."""
         self.epochs = {number: files for number, files in self.epochs.items() if number > self._settled()}
         self.epochs[epoch] = tuple(outputs)
         replace_file(self._path, msgspec.json.encode(self.epochs))

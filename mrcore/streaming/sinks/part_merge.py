@@ -61,7 +61,7 @@ def merge_parts(folder: bytes, outputs: Sequence[Output], files: Files) -> list[
 def merge_lazily(
     folder: bytes, outputs: Sequence[Output], files: Files, *, merges_keys: bool = False
 ) -> list[StagedFile]:
-    """Returns the same files as :func:`merge_parts`, but their parts are merged only when a sink reads them.
+    """Returns an epoch's staged files in order, deferring the merge of the workers' parts until a sink reads them.
 
     Args:
         merges_keys: whether to compute the order of the rows now and keep it in memory.

@@ -57,7 +57,10 @@ class StreamRefusals:
         self._totals.setdefault(end, SinkTotals())
 
     def recover(self, letters: DeadLetters) -> None:
-        """Reopens and settles the refusal logs left by an earlier run. Call it after registering all sinks."""
+        """Reopens an earlier run's logs of refused rows, and publishes those of committed epochs as dead letters.
+
+        Call it after registering all sinks.
+        """
         self._letters = letters
         for name in sorted(list_names(os.fsdecode(self._state.path))):
             if (numbers := re.fullmatch(REFUSAL_LOG, name)) and (end := int(numbers[2])) in self._ends:

@@ -103,12 +103,15 @@ class ServedSink:
             remove_epoch(self.staged, outputs)
 
     def cut(self, epoch: int, watermark: int) -> bytes | None:
-        """Starts a new generation after an epoch. Returns the live part's directory, or None if it cannot have one."""
+        """Starts a new generation of the view's files, so that a batch job can replace the rows up to ``epoch``.
+
+        Returns the directory of the files, or None if this stream cannot write any.
+        """
         self.live = self.live or self._open_live(epoch)
         return None if self.live is None else self.live.cut(epoch, watermark)
 
     def retract(self, epoch: int) -> None:
-        """Does nothing: the in-memory rows and the live part both restart from the last checkpoint."""
+        """Does nothing: the view's rows, in memory and on disk, restart from the last checkpoint."""
 
     def save_checkpoint(self, epoch: int) -> tuple[str, ...]:
         return tuple(
@@ -116,7 +119,7 @@ class ServedSink:
         )
 
     def sync(self) -> None:
-        """Does nothing: the in-memory rows and the live part are synced with each checkpoint."""
+        """Does nothing: the view's rows are synced with each checkpoint."""
 
     def finish(self) -> None:
         if self.live is not None:
