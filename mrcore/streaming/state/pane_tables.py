@@ -235,7 +235,10 @@ class PaneTables:
     # ---- checkpoints ----------------------------------------------------------------------------------
 
     def write(self, path: bytes) -> Iterator[StateRun | None]:
-        """Checkpoints the groups added since the last call; see :meth:`StatefulOperator.write`."""
+        """Checkpoints the groups added since the last call to a new run file.
+
+        Yields None after each time slice, and finally all runs of the checkpoint.
+        """
         self._finish_writing()
         for pane in self._panes.values():
             pane.freeze(tables=True)

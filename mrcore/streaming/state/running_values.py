@@ -71,6 +71,7 @@ class _Table:
         return len(self._changed)
 
     def set(self, key: bytes, value: Stored, *, is_change: bool = True) -> None:
+        """Stores a key's value, and charges it to the memory budget twice, because a checkpoint copies it."""
         before = self.values.get(key)
         self.room -= 2 * _size(value) + (ENTRY_BYTES + 2 * len(key) if before is None else -2 * _size(before))
         self.values[key] = value
@@ -146,7 +147,10 @@ class RunningValues(TableAndRuns[_Table]):
             pass
 
     def write(self, path: bytes) -> Iterator[StateRun | None]:
-        """Writes a checkpoint like the base class, with the file's extension replaced by :data:`VALUES`."""
+        """Checkpoints the changed values to ``path``, with its extension replaced by :data:`VALUES`.
+
+        Yields None after each time slice, and finally all runs of the checkpoint.
+        """
         return super().write(os.path.splitext(path)[0] + VALUES)
 
     @staticmethod
@@ -182,6 +186,10 @@ class RunningValues(TableAndRuns[_Table]):
         return read_groups(Merge(runs, "records", room=BLOCK_SIZE, kind="values"), pickle.loads)
 
     def _merge_newest(self, runs: list[Iterable[Buffer]]) -> tuple[Iterable[bytes], Callable[[], int]]:
+        """Merges runs, keeping each key's newest value unless it has expired.
+
+        Returns the merged blocks, and a function that returns the number of records once they are consumed.
+        """
         count = itertools.count()
         is_expired = self._is_expired
         groups = enumerate(self._groups_of(runs))  # the first group is always kept, because a run cannot be empty

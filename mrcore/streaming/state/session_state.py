@@ -130,7 +130,7 @@ class SessionState:
         self._runs = retained.finish()
         self.due = min(self._writer.due + self._close_delay, TIME_MAX)
         rows = [run.take(None) for run in due.runs]
-        # The merge combines equal values of a series.
+        # The merge combines equal values of aggregates that keep all their values, such as a median.
         for records in Merge(rows, "records", kind="states", states=self._output_states):
             yield from self._reader.read(records)
         yield from self._reader.finish()
@@ -151,7 +151,7 @@ class SessionState:
             raise BudgetError(f"{error}: give the stream more memory") from error
 
     def write(self, path: bytes, watermark: int) -> int:
-        """Checkpoints all sessions and pieces to a run file as of ``watermark``. Returns the number of runs."""
+        """Checkpoints all retained and new sessions to a run file as of ``watermark``. Returns the number of runs."""
         runs = [*self._runs, *self._take_new()]
         self._runs = write_run(path, self._merge([run.take(None) for run in runs]), "states")
         if self._runs:
