@@ -36,6 +36,7 @@ def _files() -> dict[str, bytes]:
 
 
 def _file(call: Call, name: str) -> Response:
+    """Returns the response for a static file, or a 304 response if the browser's cached copy is current."""
     content = _files().get(name)
     if content is None:
         raise Refusal(404, "no_path", f"no such file: {name[:200]}: reload the page")
