@@ -34,8 +34,7 @@ void mr_distribute_clear(mr_distributor *distributor)
     distributor->tokens = 0;
 }
 
-/* Appends a new chunk to a bucket and reserves `size` bytes in it. Returns their address, or NULL if the pool is full.
- */
+/* Appends a chunk to a bucket and reserves `size` bytes in it. Returns their address, or NULL if the pool is full. */
 static __attribute__((noinline)) uint8_t *open_chunk(mr_distributor *distributor, uint32_t bucket, size_t size)
 {
     mr_chain *chain = &distributor->chains[bucket];

@@ -256,9 +256,8 @@ static uint8_t *put_human(const mr_key_field *field, span text, uint8_t *out)
 /* -g */
 
 #define GENERAL_BYTES_MAX 11
-#define DIGITS_MAX                                                                                    \
-    11600 /* more digits than any midpoint between two long doubles has, even with a 113-bit mantissa \
-           */
+/* More digits than any midpoint between two long doubles has, even with a 113-bit mantissa. */
+#define DIGITS_MAX 11600
 
 /* Returns whether `text` starts with the lower-case letters `lower`, ignoring case. */
 static inline int starts_with(span text, const char *lower)
@@ -493,8 +492,10 @@ static inline uint8_t *put_version_number(span *text, uint8_t *out)
     return out;
 }
 
-/* Encodes a version as pairs of a non-digit run and a number (0 if missing), and returns the end of the output. The
- * terminating 1 sorts after the tilde and before any other byte that can start another pair. */
+/* Encodes a version as pairs of a non-digit run and a number (0 if missing), and returns the end of the output.
+ *
+ * A final byte 1 marks the end. It sorts after the tilde and before all other non-digits, so "1~rc" < "1" < "1a".
+ */
 static uint8_t *put_version_parts(span text, uint8_t *out)
 {
     do {
