@@ -16,7 +16,7 @@ PID = 1
 
 
 def encode_chrome(job: str, title: str, batches: Iterable[Sequence[Mark]]) -> Iterator[bytes]:
-    """Yields the trace as a JSON object, in one chunk per batch of marks."""
+    """Yields a job's trace as Chrome JSON, in one chunk per batch of marks (tracks, slices, instants and counts)."""
     encode = msgspec.json.encode
     yield b'{"displayTimeUnit":"ms","otherData":%s,"traceEvents":[\n' % encode({"job": job})
     yield encode(_meta("process_name", 0, {"name": title}))
@@ -27,6 +27,7 @@ def encode_chrome(job: str, title: str, batches: Iterable[Sequence[Mark]]) -> It
 
 
 def _events(mark: Mark) -> Iterator[dict[str, object]]:
+    """Yields the Chrome trace events for one timeline item: a counter value, a slice, an instant or a new track."""
     match mark:
         case Running(t_ns, attempts):
             counts = {"attempts": attempts}

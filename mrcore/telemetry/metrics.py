@@ -49,7 +49,10 @@ class Metric:
         return self
 
     def _find(self, labels: tuple[str, ...], size: int) -> list[float]:
-        """Returns the values of a series, creating it with ``size`` zeros. Above the limit, uses ``other``."""
+        """Returns the mutable list of numbers for these label values, creating it with ``size`` zeros if needed.
+
+        Once there are ``SERIES_MAX`` label combinations, all new ones share the list labelled ``other``.
+        """
         assert len(labels) == len(self._labels), self.name
         if labels not in self._series and len(self._series) >= SERIES_MAX:
             labels = (OTHER,) * len(labels)
@@ -106,6 +109,7 @@ def metrics_text(metrics: Iterable[Metric]) -> str:
 
 
 def _sample(name: str, labels: list[tuple[str, str]], value: float) -> str:
+    """Formats one Prometheus sample line, such as ``name{label="text"} 3``."""
     pairs = ",".join([f'{label}="{_escaped(text)}"' for label, text in labels])
     return f"{name}{{{pairs}}} {value!r}" if pairs else f"{name} {value!r}"
 

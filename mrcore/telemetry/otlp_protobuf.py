@@ -36,6 +36,7 @@ class ProtobufRequests:
         return bytes_field(1, resource + bytes_field(2, scope_spans))
 
     def _span(self, span: Span) -> bytes:
+        """Encodes a span as an OTLP ``Span`` message. The field numbers come from ``trace.proto``."""
         unix_ns = self._origin.unix_ns
         fields = [
             self._trace,
@@ -57,6 +58,7 @@ class ProtobufRequests:
 
 
 def _attributes(field: int, attributes: Attributes) -> bytes:
+    """Encodes attributes as repeated OTLP ``KeyValue`` messages with the given field number."""
     pairs = [text_field(1, key) + bytes_field(2, _value(value)) for key, value in attributes.items()]
     return b"".join([bytes_field(field, pair) for pair in pairs])
 

@@ -31,7 +31,7 @@ _SEQUENCE = b"\x50\x01"  # TracePacket.trusted_packet_sequence_id is 1
 
 
 def encode_perfetto(title: str, batches: Iterable[Sequence[Mark]]) -> Iterator[bytes]:
-    """Yields the encoded trace, in one chunk per batch of marks."""
+    """Yields a job's Perfetto trace, in one chunk per batch of marks (tracks, slices, instants and counts)."""
     yield _descriptor(_GROUP, title, number_field(11, _BY_RANK))
     yield _descriptor(_COUNTER, "running attempts", number_field(5, _GROUP) + bytes_field(8, b""))
     for marks in batches:
@@ -39,6 +39,7 @@ def encode_perfetto(title: str, batches: Iterable[Sequence[Mark]]) -> Iterator[b
 
 
 def _packets(mark: Mark) -> Iterator[bytes]:
+    """Yields the Perfetto packets for one timeline item: a counter value, a slice, an instant or a new track."""
     match mark:
         case Running(t_ns, attempts):
             yield _event(t_ns, _COUNT, _COUNTER, number_field(30, attempts))
@@ -70,6 +71,7 @@ def _event(t_ns: int, kind: int, track: int, extra_fields: bytes = b"") -> bytes
 
 @functools.lru_cache(1024)
 def _type_and_track_fields(kind: int, track: int) -> bytes:
+    """Encodes the type and the track ID of a Perfetto ``TrackEvent``."""
     return number_field(9, kind) + number_field(11, track)
 
 

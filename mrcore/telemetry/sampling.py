@@ -117,7 +117,11 @@ class TaskSampler(TimelineReader):
             self._take(task)
 
     def _choose(self, task: Task) -> None:
-        """Emits an ended task if it is early or had a failure. Otherwise keeps it only while among the slowest."""
+        """Decides whether an ended task is included in the trace.
+
+        The first ``ALL_TASKS`` tasks, and all tasks that had a failure, are emitted at once. Of the others, the
+        ``SLOWEST`` longest are kept in a heap until the job ends, and the rest are only counted.
+        """
         self.tasks += 1
         if self.tasks <= ALL_TASKS or task.has_failed:
             self._take(task)

@@ -225,6 +225,7 @@ class SpanTree:
         return [self._id(sibling.key) for sibling in overlapping if sibling is not attempt]
 
     def _fetches(self, attempt: Attempt, parent: str) -> Iterator[Span]:
+        """Yields a span for each of the attempt's fetches from a worker."""
         for holder, start_ns, end_ns, size, is_hedged, error in attempt.fetches():
             attributes: Attributes = {"mrcore.holder": holder, "mrcore.bytes_in": size, "mrcore.hedged": is_hedged}
             if error:

@@ -60,6 +60,7 @@ def _batches(events: Iterable[Event], timeline: Timeline, pending: list[T]) -> I
 
 
 def _marks(job: StoredJob, tracks: Tracks) -> Iterator[list[Mark]]:
+    """Yields a job's timeline items (tracks, slices, instants and counts) in batches, with the stage slices last."""
     timeline = Timeline(tracks)
     yield from _batches(job.events(), timeline, tracks.marks)
     timeline.finish(_now_ns(job) if job.state == RUNNING else 0, RUNNING)

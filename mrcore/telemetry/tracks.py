@@ -96,7 +96,8 @@ class Tracks(TimelineReader):
     def _track(self, worker: str | None, lane: int, row: int = 0) -> int:
         """Returns a track's number, declaring it on first use.
 
-        A ``worker`` of None selects a track for phases. A ``row`` above 0 selects a track for fetches.
+        A lane is a slot that holds one attempt or phase at a time. A ``worker`` of None selects a track for phases. A
+        ``row`` above 0 selects a track for the lane's fetches.
         """
         if (number := self._tracks.get((worker, lane, row))) is None:
             number = len(self._tracks) + 1
@@ -124,11 +125,12 @@ class Tracks(TimelineReader):
         self._mark(track, t_ns, kind, text, stamp)
 
     def _mark(self, track: int, t_ns: int, kind: str, text: str, stamp: int) -> None:
+        """Adds an instant event with a message to a track."""
         arguments: Arguments = {"text": text, "at": self._stamp_text(stamp)} if stamp else {"text": text}
         self.marks.append(Instant(track, f"{kind}: {text}"[:NAME_LETTERS], t_ns, arguments))
 
     def on_start(self, attempt: Attempt) -> None:
-        """Gives the attempt the first lane of its worker that is free."""
+        """Assigns the attempt to its worker's first free lane, a timeline row that shows one attempt at a time."""
         worker = self._worker(attempt.worker)
         if not worker.free:
             worker.free = [worker.lanes]
@@ -179,7 +181,10 @@ class Tracks(TimelineReader):
 
 
 def _assign_lane(ends: list[int], start_ns: int, end_ns: int) -> int:
-    """Returns the first lane that is free at ``start_ns``, adding one if needed, and stores its new end time."""
+    """Places an interval in the first timeline row that is free at ``start_ns``, and returns the row's index.
+
+    ``ends`` holds the time until which each row is occupied. It is updated, and grows if no row is free.
+    """
     lane = next((lane for lane, end in enumerate(ends) if end <= start_ns), len(ends))
     ends[lane : lane + 1] = [end_ns]
     return lane
