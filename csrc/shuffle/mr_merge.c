@@ -9,7 +9,8 @@
 #define FOLD_BYTES 2048      /* shorter concatenated states are folded only when the key is complete */
 #define LIKELY(condition) __builtin_expect(!!(condition), 1)
 
-/* Returns whether run `a` wins against run `b` when their prefix words are equal: by full key, then by run number. */
+/* Returns whether the current record of run `a` sorts before that of run `b`, given that the first seven bytes of their
+ * keys are equal. Compares the rest of the keys, then the run numbers. */
 static int tie_before(const mr_merge *merge, uint32_t a, uint32_t b)
 {
     const mr_run *left = &merge->runs[a], *right = &merge->runs[b];
@@ -131,8 +132,7 @@ static int concatenates_values(const mr_merge *merge)
     return merge->kind == MR_VALUE_POSTING || merge->kind == MR_VALUE_STATES;
 }
 
-/* Returns the scratch bytes needed after `len` bytes of concatenated aggregate states to fold them; 0 for other values.
- */
+/* Returns the scratch bytes needed to merge `len` bytes of concatenated aggregate states, or 0 for other values. */
 static size_t fold_scratch_size(const mr_merge *merge, size_t len)
 {
     return merge->kind == MR_VALUE_STATES ? len + 2 * merge->folder->states->count * MR_STATE_FOLD_SLACK : 0;
@@ -158,10 +158,11 @@ static uint8_t *finish_group(mr_merge *merge)
     return value + len;
 }
 
-/* Returns whether to drop the pending record because its group occurs only in runs before `changed_from`. */
+/* Returns whether the record being combined belongs to an unchanged group, which is not written. A group is unchanged
+ * if it occurs only in runs before `changed_from`. */
 static int is_unchanged(mr_merge *merge)
 {
-    /* A value that starts with 0 belongs to a series of the preceding group (mr_series.h). */
+    /* A value that starts with 0 is not a group, but an input value kept for the preceding group (mr_series.h). */
     int is_group = merge->out[merge->group_at] != 0;
     merge->is_group_changed = is_group ? merge->is_changed : merge->is_group_changed;
     return !merge->is_group_changed;

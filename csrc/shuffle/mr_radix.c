@@ -35,7 +35,8 @@ void mr_radix_index(mr_radix *radix)
     }
 }
 
-/* Returns a prefix word's range: the number of splitters that are at most `word`. It depends only on the key. */
+/* Returns the index of a key's range: the number of splitters (range boundaries) that are at most `word`, the key's
+ * first bytes packed into an integer. */
 ALWAYS_INLINE uint32_t range_of(const mr_radix *radix, uint64_t word)
 {
     uint32_t top = (uint32_t)(word >> 48), range = radix->first_range[top];
@@ -324,7 +325,8 @@ mr_status mr_radix_add_table(mr_radix *radix, const mr_table *table, uint32_t do
 
 /* ---- reading a bucket --------------------------------------------------------------- */
 
-/* Returns the entry of a key in the pool. At least MR_RADIX_SLACK bytes must be readable after the key. */
+/* Builds the sort entry of a key in the pool: its first 14 bytes packed into two integers, and a reference to the key
+ * if it has more than 7 bytes. At least MR_RADIX_SLACK bytes must be readable after the key. */
 ALWAYS_INLINE mr_entry entry_at(const uint8_t *key, size_t len)
 {
     mr_entry entry = {mr_word_padded(key, len), 0, 0, 0};

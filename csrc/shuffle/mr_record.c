@@ -58,8 +58,7 @@ mr_status mr_record_combine(mr_entry *entries, size_t *n)
     return MR_OK;
 }
 
-/* Consumes the entries of the next document in entries[*i, end). Returns the document, and sums their counts in *count.
- */
+/* Consumes the entries of the next document in entries[*i, end). Returns the document, and its total in *count. */
 static uint32_t next_posting(const mr_entry *entries, size_t *i, size_t end, uint64_t *count)
 {
     uint32_t document = (uint32_t)((uint64_t)entries[*i].value >> 32);

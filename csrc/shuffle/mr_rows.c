@@ -5,7 +5,7 @@
 #include "values/mr_ordered.h"
 #include "shuffle/mr_record.h"
 
-/* tags. */
+/* The type tags of mrcore/kernels/python/codec.pyx. */
 enum { NONE = 0, FALSE = 1, TRUE = 2, INT = 3, FLOAT = 4, STRING = 5, BYTES = 6, TUPLE = 7, TYPE_TAG_BASE = 6 };
 
 #define VALUE_MAX 11 /* maximum bytes of a tagged number, or of a string's tag and size */

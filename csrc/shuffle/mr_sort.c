@@ -4,7 +4,7 @@
 #define AHEAD 8       /* prefetch distance, in entries */
 #define DIGIT_BITS 12 /* maximum bits per digit, so that the counters of a pass stay in the L1 cache */
 
-/* Compares two keys like memcmp. They must agree before offset `depth`, where their words were loaded. */
+/* Compares two keys like memcmp. Their first `depth` bytes must be equal, and each `word` must cache the next seven. */
 static int entry_compare(const mr_entry *a, const mr_entry *b, size_t depth)
 {
     if (a->word != b->word)
@@ -44,7 +44,7 @@ static void merge_sort(mr_entry *from, size_t n, mr_entry *to, size_t depth)
         memcpy(result, from, n * sizeof *from);
 }
 
-/* Swaps the two cached prefix words of each entry, which are those at depths 0 and 7. */
+/* Swaps the two integers in which each entry caches key bytes 0 to 6 and 7 to 13. */
 static void swap_words(mr_entry *entries, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
@@ -54,7 +54,7 @@ static void swap_words(mr_entry *entries, size_t n)
     }
 }
 
-/* Loads each entry's prefix word at offset `depth`. The keys must be longer than seven bytes. */
+/* Caches up to seven key bytes from offset `depth` in each entry's `word`. The keys must be longer than seven bytes. */
 static void set_words(mr_entry *entries, size_t n, size_t depth)
 {
     for (size_t i = 0; i < n; i++) {
@@ -68,7 +68,8 @@ static void set_words(mr_entry *entries, size_t n, size_t depth)
 
 static void sort_radix(mr_entry *entries, size_t n, mr_entry *other, size_t depth, int in_place);
 
-/* Insertion-sorts entries by prefix word. Returns whether any ties remain that later key bytes must resolve. */
+/* Insertion-sorts entries by the seven key bytes cached in `word`. Returns whether any ties remain that later key bytes
+ * must resolve. */
 static int sort_words(mr_entry *entries, size_t n)
 {
     int ties = 0;
@@ -83,8 +84,8 @@ static int sort_words(mr_entry *entries, size_t n)
     return ties;
 }
 
-/* Insertion-sorts entries by both cached prefix words (depths 0 and 7). Returns whether any ties remain that later key
- * bytes must resolve. */
+/* Insertion-sorts entries by their first 14 key bytes, which are cached in `word` and `next`. Returns whether any ties
+ * remain that later key bytes must resolve. */
 static int sort_both_words(mr_entry *entries, size_t n)
 {
     int ties = 0;
@@ -104,8 +105,8 @@ static int sort_both_words(mr_entry *entries, size_t n)
     return ties;
 }
 
-/* Sorts entries whose words at `depth` are equal by the rest of their keys, then restores the words. `other` is scratch
- * space. */
+/* Sorts entries that tie on `word`, the seven cached key bytes at offset `depth`, by the rest of their keys. Restores
+ * `word` afterwards. `other` is scratch space. */
 static void sort_deeper(mr_entry *entries, size_t n, mr_entry *other, size_t depth)
 {
     uint64_t word = entries[0].word;
@@ -135,7 +136,7 @@ static void sort_deeper(mr_entry *entries, size_t n, mr_entry *other, size_t dep
         entries[i].word = word;
 }
 
-/* Sorts at most SMALL entries by their words, and then the groups of equal words by the bytes after them. */
+/* Sorts at most SMALL entries by the key bytes cached in `word`, then breaks ties by the rest of the keys. */
 static void sort_small(mr_entry *entries, size_t n, mr_entry *other, size_t depth)
 {
     if (!depth) {

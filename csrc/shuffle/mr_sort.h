@@ -19,8 +19,8 @@
 
 #define MR_SORT_DEPTH_MAX (16 * MR_WORD_BYTES)
 
-/* Sorts entries[0, n), with n < 2^32. `scratch` must hold n entries. Each entry must hold its prefix word at depth 0.
- */
+/* Sorts entries[0, n) by key, with n < 2^32. `scratch` must hold n entries. Each entry's `word` must hold the first
+ * bytes of its key (mr_key.h). */
 void mr_sort_entries(mr_entry *entries, size_t n, mr_entry *scratch);
 
 #endif
