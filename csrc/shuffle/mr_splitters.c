@@ -13,8 +13,8 @@ static uint32_t common_prefix(const mr_splitter *first, const mr_splitter *last)
     return (uint32_t)depth;
 }
 
-/* Stores the words of splitters [low, high) after their common prefix, then indexes each run of equal words at the next
- * level. */
+/* Builds one level of the search index for splitters [low, high). For each splitter, it stores the seven bytes after
+ * their common prefix as an integer, `word`. Splitters with equal words are indexed again at the next level. */
 static void index_group(mr_splitters *splitters, uint32_t level, uint32_t low, uint32_t high)
 {
     const mr_splitter *keys = splitters->keys, *first = &keys[low], *last = &keys[high - 1];
@@ -76,8 +76,8 @@ uint32_t mr_splitters_find(const mr_splitters *splitters, const mr_splitter *key
     return find_in(splitters, 0, splitters->count, key);
 }
 
-/* Returns the prefix word of a key at offset `depth`, like mr_word_at() but branch-free. Eight bytes must be readable
- * at `key`. */
+/* Packs up to seven key bytes from offset `depth` into an integer that sorts as they do, like mr_word_at() but
+ * branch-free. Eight bytes must be readable at `key`. */
 static inline uint64_t word_at(const uint8_t *key, size_t len, size_t depth)
 {
     const size_t last_offset = len > 8 ? len - 8 : 0, offset = depth < last_offset ? depth : last_offset,
@@ -86,8 +86,11 @@ static inline uint64_t word_at(const uint8_t *key, size_t len, size_t depth)
     return (bytes & ~(UINT64_MAX >> 8 * (word_len - word_len / 8))) | (word_len + 1);
 }
 
-/* Returns the key's prefix word at `depth`, if the key shares its first `depth` bytes with splitter `first`. Otherwise
- * returns 0 or UINT64_MAX, to sort before or after all words. The first `matched_len` bytes are known to be equal. */
+/* Returns an integer for comparing a key with splitters that all share their first `depth` bytes with `first`.
+ *
+ * If the key has that prefix too, the integer holds its next seven bytes. Otherwise it is 0 if the key sorts before
+ * those splitters, and UINT64_MAX if it sorts after them. The first `matched_len` bytes are known to be equal.
+ */
 static inline uint64_t word_after_prefix(const uint8_t *key, size_t len, const mr_splitter *first, size_t matched_len,
                                          size_t depth)
 {
@@ -113,8 +116,11 @@ static inline size_t search_eight(const uint64_t *top, size_t low, uint64_t word
     return low + (top[low] < word);
 }
 
-/* Searches the first level in one pass, for splitters with no common prefix and few per 2-byte prefix. Sets each key's
- * range, lists the keys that tie with a splitter in `tied`, and returns their count. */
+/* Finds each key's range by comparing its first seven bytes with those of the splitters (range boundaries). Lists the
+ * keys that tie with a splitter in `tied`, and returns their count.
+ *
+ * This fast path requires that the splitters have no common prefix, and that fewer than eight share any 2-byte prefix.
+ */
 static size_t search_top_fast(const mr_splitters *splitters, mr_key_batch *batch, uint16_t *tied)
 {
     const uint64_t *top = splitters->top;
@@ -132,8 +138,8 @@ static size_t search_top_fast(const mr_splitters *splitters, mr_key_batch *batch
     return ties;
 }
 
-/* Searches the first level, where all splitters share `depth` bytes. Sets each key's range, lists the keys whose word
- * ties with a splitter in `tied`, and returns their count. */
+/* Finds each key's range among splitters (range boundaries) that all share their first `depth` bytes, by comparing the
+ * next seven bytes. Lists the keys that tie with a splitter in `tied`, and returns their count. */
 static inline __attribute__((always_inline)) size_t search_top(const mr_splitters *splitters, size_t depth,
                                                                mr_key_batch *batch, uint16_t *tied)
 {
@@ -183,8 +189,11 @@ static inline __attribute__((always_inline)) size_t search_top(const mr_splitter
     return ties;
 }
 
-/* Refines the ranges of the `n` keys in `tied` at the next level. Keeps the keys that tie again in `tied`, and returns
- * their count, which is 0 after the last level. Searching one level for all keys lets the searches overlap. */
+/* Refines the ranges of the `n` keys in `tied`, which so far compare equal to a splitter, by comparing later key bytes.
+ *
+ * Keeps the keys that tie again in `tied`, and returns their count. The last level compares whole keys, and returns 0.
+ * Searching one level for all keys lets the searches overlap.
+ */
 static size_t search_level(const mr_splitters *splitters, uint32_t level, mr_key_batch *batch, uint16_t *tied, size_t n)
 {
     const mr_splitter_word *above = splitters->words + (size_t)(level - 1) * splitters->count;

@@ -125,7 +125,7 @@ ALWAYS_INLINE middle_key middle_key_of(const uint8_t *token, size_t len)
     return (middle_key){mr_load64(token), (mr_load64(token + 8) & first_bytes[len % 8]) | (uint64_t)len << 56};
 }
 
-/* Counts `n` short tokens, given as prefix words. `words` needs capacity for AHEAD more.
+/* Counts `n` tokens of up to 7 bytes, each packed into an integer. `words` needs capacity for AHEAD more.
  *
  * Each probe is interleaved with the prefetch for a later token. A separate prefetch loop would stall once the CPU
  * reaches its limit of outstanding cache misses.

@@ -43,6 +43,7 @@ ALWAYS_INLINE uint64_t to_big_endian(uint64_t bytes)
 #endif
 }
 
+/* Returns the maximum number of keys that a sub-table may hold before it must grow. */
 static inline uint64_t load_limit(const mr_table *table, mr_table_part part)
 {
     uint64_t slots = (uint64_t)1 << table->part[part].bits;
@@ -73,8 +74,7 @@ static inline int has_room(mr_table *table, size_t tokens, size_t bytes)
     return 1;
 }
 
-/* Copies a key of 16 bytes or more into the arena, which must have enough free space. Returns a reference to the copy.
- */
+/* Copies a key of 16 bytes or more into the arena, which must have enough space. Returns a reference to the copy. */
 static inline mr_ref keep(mr_table *table, const uint8_t *key, size_t len)
 {
     uint64_t size = len;
