@@ -207,7 +207,7 @@ cdef class FloatAdder(Sink):
         return 0
 
     cdef int flush_table(self) except -1:
-        """Moves the table's keys and states to the writer, and starts a bypass period if few keys repeated."""
+        """Moves the table's keys and sums to the writer. If few keys repeated, the next pairs bypass the table."""
         cdef size_t i
         cdef mr_accumulate_slot slot
         cdef bint is_mean = self.writer.fold == "mean"

@@ -220,7 +220,10 @@ cdef bint is_pair_of(object element, object array) except -1:
 
 
 def elements_of_group(made, key, str name not None, ctx):
-    """Returns the elements in ``made``, the result of ``reduce`` or ``combine``; ``(key, total)`` is one element."""
+    """Returns the elements in ``made``, the result of the user's ``reduce`` or ``combine`` function.
+
+    A tuple that starts with the group's key, such as ``(key, total)``, counts as one element.
+    """
     if not isinstance(made, tuple):
         return made
     if len(made) >= 2 and type(made[0]) is type(key) and made[0] == key:

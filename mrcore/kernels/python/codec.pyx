@@ -172,7 +172,11 @@ cdef class KeyCodec:
 
     @cython.final
     cdef bint put(self, object key, Scratch out) except -1:
-        """Appends a key or tuple element, and advances in the type code. Returns False on a type mismatch."""
+        """Appends a key or tuple element. Returns False if it does not have the expected type.
+
+        ``self.letter`` points to that type in the keys' type code, such as ``(si)`` for a str and an int, and is
+        advanced.
+        """
         cdef char kind = self.letter[0]
         cdef const char *text
         cdef Py_ssize_t size
@@ -209,7 +213,11 @@ cdef class KeyCodec:
 
     @cython.final
     cdef inline int put_int(self, object key, Scratch out) except -1:
-        """Appends an int64 in order-preserving form. Tracks runs of INT64_MAX, which shorten a following None."""
+        """Appends an int64 as eight bytes that sort in numeric order.
+
+        INT64_MAX is encoded as all FF bytes, and the encoding of None also starts with FF bytes. Consecutive INT64_MAX
+        values are therefore counted, and a None directly after them writes fewer FF bytes of its own.
+        """
         cdef int overflow = 0
         cdef uint64_t word = <uint64_t>_c.PyLong_AsLongLongAndOverflow(key, &overflow) ^ <uint64_t>1 << 63
         if overflow:
@@ -250,7 +258,7 @@ cdef class KeyCodec:
         return put_number(ELEMENT_END, 1, out)  # without it, INT64_MAX would be a prefix of None
 
     cdef int put_none(self, Scratch out) except -1:
-        """Appends None: a run of FF bytes, the signature, and its inverted position within the key."""
+        """Appends None as FF bytes that sort last, a fixed signature, and its inverted position within the key."""
         cdef size_t preceding_high_bytes = self.high_bytes if self.high_end == out.used else 0
         cdef size_t size = NONE_HIGH_BYTES - min(preceding_high_bytes, <size_t>NONE_HIGH_BYTES - 8)
         memset(reserve_scratch(out, size), 0xFF, size)
