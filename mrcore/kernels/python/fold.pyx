@@ -117,7 +117,7 @@ cdef class Total:
         return 0
 
     cdef int add_state(self, const uint8_t *start, const uint8_t *end, ValueCodec codec) except -1:
-        """Adds the state of a mean: its count, and the states of its sum."""
+        """Adds the encoded partial state of a mean: a count, followed by numbers that add up to its sum."""
         cdef uint64_t zigzag = 0
         cdef const uint8_t *next
         start = mr_varint_get(start + 1, end, &zigzag)  # skip the element count; the elements extend to `end`
@@ -234,7 +234,7 @@ cdef size_t put_floats(mr_sum *sum, Scratch out) except 0:
 
 
 cdef int put_mean_state(int64_t count, size_t parts, Scratch encoded, Scratch out) except -1:
-    """Appends the state of a mean from its count and the encoded states of its sum."""
+    """Appends the partial state of a mean: ``count``, then the ``parts`` terms of its sum, from ``encoded``."""
     out.reserve(32)
     cdef uint8_t *cursor = out.bytes + out.used
     cursor[0] = STATE

@@ -55,7 +55,10 @@ cdef class Groups:
         self.key = Scratch()
 
     cdef int hold(self) except -1:
-        """Copies the group's newly read records for replay, or discards all copies if they exceed the limit."""
+        """Copies the group's newly read records, so that another user function can read the group again.
+
+        If the copies would exceed the memory limit, all of them are discarded.
+        """
         if self.unheld == NULL or self.unheld == self.at:
             return 0
         self.held_bytes += self.at - self.unheld + COPY_OVERHEAD
