@@ -94,7 +94,10 @@ cdef class MapperFeed(RecordFeed):
             machine.state.value_types &= ~MR_MAPPER_NONE
 
     def feed(self, const uint8_t[::1] data, size_t start, size_t stop, bint final):
-        """Processes the records in ``data`` like :meth:`RecordFeed.feed`, and empties the queue before returning."""
+        """Maps the text records in ``data``, including any that are still queued at the end.
+
+        The arguments and the result are the same as for :meth:`RecordFeed.feed`.
+        """
         self.is_outdated = not self.is_current()
         self.queued = 0
         result = RecordFeed.feed(self, data, start, stop, final)
@@ -164,7 +167,7 @@ cdef class MapperFeed(RecordFeed):
         return 0
 
     cdef void end_trial(self) noexcept:
-        """Pauses the machine if most records of the trial fell back to Python, and starts a new trial."""
+        """Pauses the native mapper if most records since the last check fell back to Python, and resets the counts."""
         cdef int64_t trial_records = self.records - self.trial_start
         if 2 * self.trial_fallbacks > trial_records:
             self.paused_until = self.records + self.next_pause * trial_records

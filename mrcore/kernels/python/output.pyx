@@ -197,7 +197,10 @@ cdef class Output(Sink):
         return append(self.payload, text, size)
 
     cdef int put_column(self, object value, int column) except -1:
-        """Writes one field of a line, and sets or widens its column's type. A value of another type is marked."""
+        """Writes one field of a line, and sets or widens its column's type.
+
+        A value of another type is written as a literal or pickle, after a prefix (a mark) that tells the reader so.
+        """
         cdef str kind = column_type_of(value)
         # Fast path: the value has the column's type.
         if kind is self.kinds[column]:
@@ -247,7 +250,8 @@ cdef class Output(Sink):
         return put_escaped(self.payload, <const uint8_t *>PyBytes_AS_STRING(text), PyBytes_GET_SIZE(text))
 
     cdef int put_plain(self, object value) except -1:
-        """Writes a str, bytes, int or float in its plain form, or as a marked literal if it has none."""
+        """Writes a str, bytes, int or float as plain text, or if that is impossible, as a prefixed literal or pickle.
+        """
         cdef const char *text
         cdef Py_ssize_t size
         cdef uint8_t[SHORT_UTF8_BYTES] utf8_buffer
@@ -268,7 +272,10 @@ cdef class Output(Sink):
         return append(self.payload, text, size)
 
     cdef int put_literal(self, object value, bint marked) except -1:
-        """Writes a value as a Python literal, with a mark if ``marked``. Falls back to the ``literal`` callback."""
+        """Writes a value as a Python literal, falling back to the ``literal`` callback for unsupported values.
+
+        ``marked`` adds the prefix that identifies a literal in a column of another type.
+        """
         cdef bytes text
         cdef size_t start = self.payload.used
         if marked:
