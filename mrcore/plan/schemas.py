@@ -5,7 +5,7 @@ planner tracks two more properties:
 
 * The **logical type** gives the meaning of the values: that an int counts days, or that a timestamp has a time zone.
 * The **lineage** records where the values were read. It lets the planner inspect the input when a step needs more than
-types, such as the format of a text column, and it gives output columns the exact types of their input.
+  types, such as the format of a text column, and it gives output columns the exact types of their input.
 
 :mod:`mrcore.plan.schema_inference` derives both from a node's inputs, so nothing has to walk back through a plan.
 Neither is part of a node's digest, a pickled plan or a task spec.
