@@ -8,6 +8,7 @@ import pytest
 import mrcore as mr
 from mrcore import moved
 from mrcore.engine.functions import elements, row_functions
+from mrcore.engine.shuffle.least_keys import LeastKeys
 from mrcore.engine.udf.installed import LibraryModules
 from mrcore.streaming.operators import row_windows
 
@@ -64,3 +65,7 @@ def test_a_module_that_moved_twice_answers_to_its_first_name(monkeypatch):
 def test_other_names_are_not_found(name):
     with pytest.raises(ModuleNotFoundError, match=name):
         importlib.import_module(name)
+
+
+def test_the_filter_of_a_limited_sort_keeps_the_attribute_names_that_fingerprints_have():
+    assert sorted(vars(LeastKeys(1))) == ["_holds", "_keys", "_size", "bound", "count"]

@@ -22,17 +22,18 @@ class LeastKeys:
     """
 
     def __init__(self, count: int) -> None:
+        # Stored fingerprints include the names of these attributes, so they must not change.
         self.count = count
         self.bound: bytes | None = None
         self._keys: list[bytes] = []
         self._size = 0
-        self._is_buffering = 0 < count <= COUNT_MAX
+        self._holds = 0 < count <= COUNT_MAX  # whether keys are buffered at all
 
     def take(self, key: bytes) -> bool:
         """Records the next row's key, and returns whether the row may be among the first ``count``."""
         if self.bound is not None and key >= self.bound:
             return False
-        if self._is_buffering:
+        if self._holds:
             self._keys.append(key)
             self._size += len(key)
             if len(self._keys) >= max(2 * self.count, BUFFERED_KEYS_MIN) or self._size > BYTES_MAX:
@@ -47,5 +48,5 @@ class LeastKeys:
             self.bound = self._keys[-1]
         self._size = sum(map(len, self._keys))
         if 2 * self._size > BYTES_MAX:  # the keys are too long to keep buffering; the current threshold remains valid
-            self._is_buffering = False
+            self._holds = False
             self._keys.clear()
