@@ -263,13 +263,16 @@ class QuorumLink:
                 self._subscribe_to_all()
 
     def _agreed(self, votes: dict[tuple[bytes, bool], dict[int, None]]) -> tuple[bytes, bool] | None:
-        """Returns the content that more than f coordinators have voted for, or None."""
+        """Returns the content that has more votes than there can be faulty coordinators, or None."""
         return next((content for content, voters in votes.items() if len(voters) > self._config.faulty), None)
 
     # ---- outgoing requests ---------------------------------------------------------------------------------
 
     def _open(self) -> None:
-        """Opens an ordered connection if a quorum is reachable. Otherwise reports an error after a short wait."""
+        """Opens a logical connection to the PBFT group if a quorum of coordinators is reachable.
+
+        If there is still no quorum after ``QUORUM_WAIT_S``, reports an error.
+        """
         up = sum(map(self._is_identified, range(len(self._replicas))))
         now = time.monotonic()
         if up >= self._config.quorum:
@@ -333,7 +336,7 @@ class QuorumLink:
             self._broadcast_request()
 
     def _broadcast_request(self) -> None:
-        """Broadcasts the pending request, because the primary has not ordered it in time."""
+        """Sends the pending request to all coordinators, because the primary is unreachable or too slow."""
         self._rebroadcast_at = time.monotonic() + REBROADCAST_S
         if self._client.request is not None:
             self.broadcast(_order(self._client.request))

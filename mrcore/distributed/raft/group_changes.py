@@ -14,17 +14,21 @@ if TYPE_CHECKING:
 
 
 def number_of(name: str) -> str:
-    """Returns the number of a coordinator, by its name in the log."""
+    """Returns the coordinator's number from its name in the Raft log: ``"2.9f3c"`` and ``"2"`` both give ``"2"``."""
     return name.partition(".")[0]
 
 
 def name_in_log(number: str, state: str, *, joins: bool) -> str:
-    """Returns the name of a coordinator in the log."""
+    """Returns a coordinator's name in the Raft log.
+
+    A founding member is named by its number. A member that joins later also has ``state``, the id of its state
+    directory, in its name.
+    """
     return f"{number}.{state}" if joins else number
 
 
 def next_group(group: Group, connected: Mapping[str, str]) -> Group | None:
-    """Returns the next single membership change towards the connected coordinators, or None if none is needed.
+    """Returns the Raft membership after one step towards the set of connected coordinators, or None if done.
 
     A replaced member is removed first. A new one is then added as a learner, and finally promoted to a voter.
 

@@ -31,7 +31,7 @@ class _Known(msgspec.Struct, array_like=True):
 
 
 class KnownPeers:
-    """The known peers, which are kept in a sealed file.
+    """The known peers, which are kept in a file with a checksum.
 
     Args:
         folder: the state directory.
@@ -69,7 +69,7 @@ class KnownPeers:
 
     @property
     def joins(self) -> bool:
-        """Whether this coordinator has the name of a joiner rather than a founder."""
+        """Whether this coordinator joined an existing group, instead of being a founding member."""
         return self.name != self.number
 
     def check_peer(self, number: str, state: str, name: str, group: str) -> str:

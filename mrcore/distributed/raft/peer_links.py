@@ -123,7 +123,7 @@ class PeerLinks:
         self.known = KnownPeers(folder, group.me, joins=group.joins)
         self.me = self.known.name
         self._process = os.urandom(8).hex()
-        self._processes: dict[str, str] = {}  # the process id on each peer's latest connection, by name in the log
+        self._processes: dict[str, str] = {}  # the random id of each peer's latest process, by name in the log
         self._others = {
             number: ReplicaConnection(loop, address, (Role.PEER, group.me), tokens, self)
             for number, address in group.addresses.items()
@@ -151,7 +151,7 @@ class PeerLinks:
 
     @property
     def connected_members(self) -> dict[str, str]:
-        """The log names of this coordinator and its connected peers, by number."""
+        """The names that this coordinator and its connected peers have in the Raft log, by coordinator number."""
         names = [self.me, *(link.name for link in self._incoming)]
         return {number_of(name): name for name in names if name}
 
