@@ -92,6 +92,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         self.loop.soon(self._bootstrap)
 
     def _assemble(self, disk: RaftDisk, config: RaftConfig) -> None:
+        """Creates the coordinator's components: peer links, blob replication, the replica and the Raft runner."""
         options = self._options
         folder = self._options.folder
         group = self._group
@@ -178,6 +179,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         self._step_down()
 
     def _compact(self) -> None:
+        """On a follower, replaces the applied log entries with a snapshot of the replica."""
         if self.replica is not None:
             data = self.replica.encode()
             self._snapshot_bytes = len(data)
@@ -207,7 +209,10 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         self._transition_thread = _start_daemon_thread(run, "mrcore-begin")
 
     def _retry_start(self, term: int) -> None:
-        """Retries after a delay if this is still the leader: the system may have been out of resources."""
+        """Schedules another start of the cluster server after a failed one, if this coordinator still leads.
+
+        The failure may have been a temporary lack of resources.
+        """
         self._rebuild()
         if self.leads(term):
             self._takeover = Takeover(self, term, RETRY_S)
@@ -288,6 +293,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
     # ---- connections --------------------------------------------------------------------------------------------
 
     def _admit(self, known: AuthenticatedConnection) -> None:
+        """Routes a new connection. A worker or driver goes to the cluster server, or is redirected to the leader."""
         if known.peer.role is Role.PEER:
             self.links.admit(known)
         elif self._backend is not None:

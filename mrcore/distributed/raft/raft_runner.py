@@ -147,6 +147,7 @@ class RaftRunner:
                     self._reads.pop(number)(index)
 
     def _written(self, last: Write, error: Exception | None) -> None:
+        """Reports to the node that its disk writes up to ``last`` are durable, or stops it if they failed."""
         if error is not None:
             self._fail(error)
             return

@@ -50,11 +50,11 @@ class AttemptTimes:
         self._add(task, event.holder, event.size, "", is_hedged=event.is_hedged)
 
     def record_fetch_failure(self, task: str, event: ReportLost) -> None:
-        """Records that a holder failed to serve a task's output."""
+        """Records that a worker that holds a task's output has failed to serve it."""
         self._add(task, event.holder, 0, event.reason.value, is_hedged=False)
 
     def _add(self, task: str, holder: str, size: int, error: str, *, is_hedged: bool) -> None:
-        """Adds a finished fetch to the summary for its holder."""
+        """Adds a finished fetch to the totals for ``holder``, the worker from which it was fetched."""
         now_ns = self._now_ns()
         start_ns = self._fetch_starts.pop(task, now_ns)
         _, first_ns, _, previous_bytes, was_hedged, previous_error = self._fetches.get(
@@ -72,8 +72,9 @@ class AttemptTimes:
     def added_to(self, report: M) -> M:
         """Returns the report of the attempt, which has just ended, with the input timings added.
 
-        The task process started its clock later, so its spans are shifted to end now. If there are too many holders,
-        the report keeps those that failed or finished last, because the attempt waited for them.
+        The task process started its clock later, so its trace spans are shifted to end now. The report has room for the
+        fetches from ``FETCHES_MAX`` workers. It keeps those that failed or finished last, because the attempt waited
+        for them.
         """
         shift_ns = max(0, self._now_ns() - max([end for _, _, end in report.spans], default=0))
         spans = [("stage_input", 0, self._staged_ns)] if self._staged_ns else []

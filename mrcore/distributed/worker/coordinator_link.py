@@ -66,11 +66,11 @@ class LinkOwner(Protocol):
         ...
 
     def new_files(self, *, anew: bool) -> tuple[HeldFile, ...]:
-        """Returns the outputs that no heartbeat has reported; with ``anew``, all of them, for a new generation."""
+        """Returns the outputs that no heartbeat has reported. After a new registration (``anew``), returns all."""
         ...
 
     def take(self, message: wire.FromCoordinator) -> None:
-        """Handles a message of the current generation."""
+        """Handles a coordinator's message that belongs to the worker's current registration."""
         ...
 
     def lose_lease(self) -> None:
@@ -119,7 +119,7 @@ class CoordinatorLink(ReconnectingConnection):
     # ---- outgoing messages ----------------------------------------------------------------------
 
     def say(self, message: wire.FromWorker) -> None:
-        """Sends a message under the current generation, or as soon as there is a connection."""
+        """Sends a message to the coordinator, or keeps it until the worker is registered again."""
         if isinstance(message, wire.AttemptFinished | wire.AttemptFailed):
             message = msgspec.structs.replace(message, generation=max(1, self._lease.generation))
             self._lease.keep(message)
@@ -152,6 +152,7 @@ class CoordinatorLink(ReconnectingConnection):
         self._next_beat = min(self._next_beat, time.monotonic() + SOON_S)
 
     def _send(self, message: wire.FromWorker, stamp: int | None = None) -> None:
+        """Sends a message if connected, filling in the generation, which numbers the worker's registrations."""
         if hasattr(message, "generation") and not isinstance(message, wire.Register):
             message = msgspec.structs.replace(message, generation=self._lease.generation)
         if self.connection is not None:

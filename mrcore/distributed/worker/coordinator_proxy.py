@@ -143,7 +143,7 @@ class CoordinatorProxy:
             self._busy = {attempt: busy for attempt, busy in self._busy.items() if busy is not session}
 
     def process_ended(self, session: Session, text: str, record: bytes, now_ns: int) -> None:
-        """Closes the connection of a dead process. The supply itself reports the attempts that it was running."""
+        """Closes the connection of a dead process. Its attempts are reported separately, by the ``LocalSupply``."""
         self.close(session, now_ns)
 
     def keep_alive(self, session: Session, running: Sequence[AttemptId], now_ns: int) -> None:
