@@ -102,6 +102,7 @@ class OutputCopies:
         return os.path.join(self._folder_of(step), name.encode() + COPY)
 
     def _has_free_space(self, size: int) -> bool:
+        """Returns whether a replica of ``size`` bytes leaves half of the disk budget and enough of the disk free."""
         disk = self._place.disk
         if disk is not None and disk.limit is not None and 2 * (disk.held + size) > disk.limit:
             return False

@@ -29,7 +29,11 @@ class HeartbeatCounts:
         self._baseline: dict[str, int] = {}  # the totals that earlier generations reported
 
     def for_heartbeat(self, *, anew: bool) -> tuple[dict[str, int], tuple[int, int]]:
-        """Returns the counters and the (used, free) disk bytes for a heartbeat. ``anew`` starts a new generation."""
+        """Returns the transfer counters and the (used, free) disk bytes for a heartbeat.
+
+        Args:
+            anew: the worker has registered again, so the counters exclude everything that was reported before.
+        """
         self._baseline = self._reported_totals if anew else self._baseline
         self._reported_totals = self._counts.totals()
         counts = {name: total - self._baseline.get(name, 0) for name, total in self._reported_totals.items()}

@@ -83,6 +83,7 @@ class InputLists:
         )
 
     def _answer(self, question: FindInputs) -> None:
+        """Lists the requested files, and replies with the encoded list or an error message."""
         try:
             with self._listing_slots:
                 encoded = msgspec.msgpack.encode(self._list(question.path, is_raw=question.is_raw))
@@ -120,8 +121,8 @@ class InputLists:
 def _mark_growable(files: list[ListedFile]) -> list[ListedFile]:
     """Returns the files with a prefix checksum added to those that may keep growing, as logs do.
 
-    These are the newest uncompressed files that end with a newline, or whose last line is known to be still being
-    written. Such a line is excluded from the size.
+    Only the ``FILES_MAX`` newest uncompressed files are considered. If a file's last line is still being written, it is
+    excluded from the size. The file gets the checksum if it is then empty or ends with a newline.
     """
     newest = heapq.nlargest(
         FILES_MAX, [file for file in files if not file.packing], key=lambda file: file.state.mtime_ns

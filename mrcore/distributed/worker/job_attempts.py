@@ -137,7 +137,7 @@ class JobAttempts:
     def worker_ended(
         self, worker: str, attempts: Sequence[AttemptId], how: str, record: tuple[bytes, int] | None, *, wanted: bool
     ) -> None:
-        """Reports the attempts of a process that has ended, as the ``SupplyOwner`` of its local supply."""
+        """Reports the attempts of a process that has ended as lost, or as cancelled if they were being stopped."""
         for attempt in attempts:
             self._send_printed(worker, attempt, None)
             if attempt in self._stopping:

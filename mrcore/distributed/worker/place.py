@@ -33,7 +33,7 @@ class Place(NamedTuple):
         loop: runs calls on the worker's thread.
         tls: the context for connections to other workers.
         note: writes a line to the log.
-        add_found_holders: rewrites a remote file reference to prefer a replica on this disk.
+        nearer: rewrites a remote file reference to prefer a replica on this disk.
         parts: locates dataset parts that have moved, or None if the ring is not available.
         counts: collects the fetchers' counters.
     """
@@ -51,5 +51,5 @@ class Place(NamedTuple):
     counts: TransferCounts | None = None
 
     def nearest(self, reference: bytes) -> bytes:
-        """Returns a remote file reference that prefers a local replica, and then any holders found in the ring."""
+        """Rewrites a remote file reference to try a local replica first, and then workers found in the hash ring."""
         return self.nearer(reference if self.parts is None else self.parts.add_found_holders(reference))

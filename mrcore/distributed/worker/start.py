@@ -114,7 +114,10 @@ class WorkerService:
         return self.worker is not None and self.worker.is_alive
 
     def poll_worker(self) -> bool:
-        """Restarts the worker if it must leave loopback, and returns whether it has been idle for too long."""
+        """Returns whether the worker has been idle for too long.
+
+        First restarts the worker if the coordinator has asked it to use a public address instead of loopback.
+        """
         assert self.worker is not None
         public_host = self.worker.public_host
         if public_host and not self._plan.advertise:

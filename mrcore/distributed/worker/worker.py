@@ -238,7 +238,7 @@ class Worker:
     def new_files(self, *, anew: bool) -> tuple[HeldFile, ...]:
         """Returns the held files that no heartbeat has reported yet.
 
-        With ``anew``, a new generation begins, so all files and dataset parts are reported again.
+        ``anew`` means that the worker has registered again, so all files and dataset parts are reported again.
         """
         if anew:
             self._parts.report_all_parts()
