@@ -191,7 +191,7 @@ class WindowState:
             self._runs = [merged, *(run for run in self._runs if not run.is_empty)]
 
     def write(self, path: bytes) -> Iterator[StateRun | None]:
-        """Writes the state of all open windows; see :meth:`mrcore.streaming.operators.base.StatefulOperator.write`.
+        """Checkpoints all open windows. Yields the checkpoint's runs, and None after each time slice.
 
         Pane tables are written in short time slices, and all other groups at once.
         """

@@ -123,7 +123,7 @@ class BlockStore:
         return StoredBlock(block, self, self._file)
 
     def read(self, text: bytes) -> list[Block] | None:
-        """Parses text into blocks; see :meth:`mrcore.streaming.view.view_rows.RowText.blocks`."""
+        """Parses CSV lines into blocks, or returns None if they are not window rows in key order."""
         return self._rows.blocks(text, has_head=False)
 
     def load(self, stored: StoredBlock) -> Block:

@@ -84,7 +84,10 @@ def _pieces(blocks: Iterable[Block], keys: Sequence[bytes], rows: Mapping[bytes,
 
 
 def _flush_pending(pending: list[Block | bytes], packed: list[Block], store: BlockStore) -> bool:
-    """Moves the ``pending`` pieces to ``packed`` as spilled blocks. Returns False if they cannot form blocks."""
+    """Spills the blocks and row text in ``pending``, and moves the resulting blocks to ``packed``.
+
+    Returns False if the rows cannot be stored in blocks.
+    """
     if len(pending) == 1 and not isinstance(pending[0], bytes):
         packed.append(store.put(pending[0]))
     elif pending:

@@ -120,7 +120,7 @@ class ViewTable:
                 self._put(row_key, row, end)
 
     def restore(self, changes: Iterable[Change], blocks: Iterable[Block] = (), forgotten: int = TIME_MIN) -> None:
-        """Restores the results of :meth:`take_blocks`, and then of :meth:`take_changes` or :meth:`all_rows`."""
+        """Loads one checkpoint file: expires windows that ended before ``forgotten``, then adds blocks and changes."""
         if forgotten > self._expired_before:
             self.forget(forgotten)
         for block in blocks:
@@ -189,6 +189,7 @@ class ViewTable:
         return [Change(key, row, self._ends.get(key, TIME_MIN)) for key, row in self._rows.items()]
 
     def _put(self, key: bytes, row: bytes, end: int) -> None:
+        """Inserts or replaces a single row whose window ends at ``end``, updating the indexes and the memory used."""
         self._greatest = max(self._greatest, key)
         before = self._rows.get(key)
         if before is None:
