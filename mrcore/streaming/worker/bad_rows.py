@@ -95,7 +95,10 @@ class History:
         self.known_offsets = {} if skips is None else dict(zip(skips.failed_offsets, skips.failed, strict=False))
 
     def renumber(self, first: int, offsets: Sequence[int]) -> None:
-        """Sets ``known`` for a replayed batch of messages, whose first record has the number ``first``."""
+        """Sets ``known`` to the record numbers of the messages in a replayed batch that failed in the original run.
+
+        ``offsets`` are the batch's message offsets, and ``first`` is the number of its first record.
+        """
         entry_by_offset = self.known_offsets
         self.known = frozenset(
             [

@@ -109,7 +109,7 @@ class Exchange:
         return list(map(tuple, locations))
 
     def read(self, part: Sequence[Strands]) -> list[list[Iterator[bytes]]]:
-        """Returns, for each strand of a part, the sorted runs that the workers wrote, as iterators of blocks."""
+        """Returns the sorted runs that all workers wrote for one key group, as one list per output of the operator."""
         return [
             [_blocks(file, pieces) for file, runs in zip(self._files, strand, strict=True) for pieces in runs]
             for strand in zip(*part, strict=True)

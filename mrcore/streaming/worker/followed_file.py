@@ -96,7 +96,10 @@ class FollowedFile(PartitionReader[B]):
 
     @property
     def can_halt(self) -> bool:
-        """Whether :attr:`position` is exact after stopping before a bad row. It is not partway through a tail."""
+        """Whether :attr:`position` is exact after stopping before a bad row.
+
+        It is inexact once some rows of the file's unterminated end have been consumed.
+        """
         return self._before_tail is None or self._before_tail[1] == self.records + self.unreadable
 
     @property
@@ -105,6 +108,7 @@ class FollowedFile(PartitionReader[B]):
         return (0, 0) if position is None else (position.file.inode, position.file.born_ns)
 
     def cut(self, *, is_first: bool) -> bytes:
+        """Returns the encoded position for the epoch's journal record, or empty bytes if there is no file yet."""
         position = self.take_position()
         if position is not None and is_first:
             position = msgspec.structs.replace(position, began=self._lineage.beginning)
@@ -209,7 +213,7 @@ class FollowedFile(PartitionReader[B]):
             self._skip_line(file.path, self._tail, _TOO_LONG, self._long_line[0])
 
     def _completed(self, batches: Iterator[B]) -> Iterator[B]:
-        """Applies :attr:`complete`, if set, to each batch."""
+        """Adds to each batch the columns that are not stored in the file, if there are any."""
         return batches if self.complete is None else map(self.complete, batches)
 
     def _change_file(self) -> None:
@@ -246,7 +250,10 @@ class FollowedFile(PartitionReader[B]):
         return self._offset + len(self._tail) if self._long_line is None else self._long_line[1]
 
     def _take_or_jump(self, stop: int) -> Iterator[B]:
-        """Returns the next batches, or none if this call skips a line: one that is too long, or was skipped before."""
+        """Returns the next batches, unless the next line must be skipped, in which case it returns none.
+
+        A line is skipped if it is too long, or in a replay if the original read skipped it.
+        """
         jump = self._offset_of(self._jumps_ahead[-1][0]) if self._jumps_ahead else -1
         if jump == self._offset:
             self._offset = self._jumps_ahead.pop()[1]
@@ -307,10 +314,12 @@ class FollowedFile(PartitionReader[B]):
         return self._offset - offset
 
     def _begin_file(self) -> None:
-        """A hook that is called after the lineage has moved to another file."""
+        """A hook that is called after the reader has moved to the partition's next file."""
 
     def _read_available(self, stop: int) -> Iterator[B]:
-        """Yields up to one buffer of records and advances the offset. Without a complete record, sets the tail.
+        """Yields up to one buffer of records, and advances the offset.
+
+        If there is no complete record, it stores the remaining bytes in ``_tail``.
 
         Args:
             stop: only records that begin before this offset are read; -1 means no limit.

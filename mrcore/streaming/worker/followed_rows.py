@@ -153,6 +153,7 @@ class FollowedRows(FollowedFile["Columns"]):
         self._incomplete_row = (-1, 0.0)
 
     def _take_tail(self, file: Opened) -> Iterator[Columns]:
+        """Yields the row in the unterminated last line of a complete file."""
         file = file._replace(padding=self._padding)
         if self._opened is None and self._lineage.header:  # the only line is either a row or a truncated header
             with contextlib.suppress(InputError, BadRecordError):

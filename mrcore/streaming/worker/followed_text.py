@@ -65,6 +65,10 @@ class FollowedText(FollowedFile[memoryview]):
         self.records -= self._batch[3] - index
 
     def _read_available(self, stop: int) -> Iterator[memoryview]:
+        """Yields the next block of whole lines before the offset ``stop`` (-1: no limit).
+
+        If there is no whole line, it waits for the rest, grows the buffer, or skips the line as too long.
+        """
         text = self._text
         path = self._lineage.path
         bytes_read = self._lineage.read_into(text.buffer, self._offset)

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 def move_keys(
     runs: Sequence[StateRun], old_dir: bytes, stem: bytes, part: int, parts: int, operator: StatefulOperator
 ) -> Iterator[tuple[bytes, StateRun]]:
-    """Copies one part's keys out of an operator's runs, and yields (new path, old run) in the runs' order.
+    """Copies key group ``part`` out of an operator's runs, and yields (new path, old run) in the runs' order.
 
     Args:
         old_dir: the directory of the old runs.
