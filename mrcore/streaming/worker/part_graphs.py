@@ -1,8 +1,8 @@
 """The operators and sinks of a worker, with their checkpoints.
 
 A worker normally has one operator graph. While it replays epochs that were written by more workers, it has one graph
-for each key group that it replays (:class:`mrcore.storage.epochs.epoch_records.Layout`), so that it writes the
-same files.
+for each key group that it replays (:class:`mrcore.storage.epochs.epoch_records.Layout`), so that it writes the same
+files.
 """
 
 from __future__ import annotations
@@ -107,7 +107,7 @@ class PartGraphs:
             graph.use_tables(tables)
 
     def prepare(self, epoch: int) -> None:
-        """Opens the files that the only worker will most likely write in an epoch."""
+        """Opens an epoch's likely output files in advance. Used only if the stream has a single worker."""
         for sink in self._sinks.values():
             sink.prepare(epoch)
 
@@ -130,11 +130,11 @@ class PartGraphs:
         return outputs
 
     def close_operator(self, name: str, action: Close) -> list[Sequence[Iterable[Any]]]:
-        """Closes an operator at the action's watermark in each graph, and returns each graph's closed records."""
+        """Ends the epoch for an operator in each graph, and returns each graph's records that are due for output."""
         return [graph.close(name, action.watermark, is_early=action.is_early) for graph in self._graphs.values()]
 
     def emit(self, name: str, epoch: int, part: int, closed: Sequence[Sequence[Iterable[Any]]]) -> list[Output]:
-        """Turns one part's closed records into rows, stages those that reach a sink, and returns the files."""
+        """Turns the due records of key group ``part`` into rows, stages those for sinks, and returns the files."""
         graph = self._graphs.get(part, self._input_graph)
         added = self._added.get(name)
         strands = closed if added is None else [[added.tee(closed[0], file_name(epoch, part))]]
@@ -218,7 +218,7 @@ class PartGraphs:
                     graph.watermarks[name] = max([run.watermark for run in runs])
 
     def _runs_of(self, action: Restore, runs: list[StateRun], part: int, name: str) -> Iterable[tuple[bytes, StateRun]]:
-        """Returns (path, run) for the runs of an operator that one part restores, repartitioning them if needed."""
+        """Returns (path, run) for an operator's runs that key group ``part`` restores, repartitioning if needed."""
         settings = self._settings
         folder = settings.begun or settings.state
         operator = self._input_graph.stateful.get(name)

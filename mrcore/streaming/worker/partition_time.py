@@ -109,7 +109,7 @@ class PartitionTime:
         self._filtered_before = self.filtered
 
     def note_batch(self, entry: SourceEntry, batch: Any) -> None:
-        """Advances ``filtered`` from a processed batch's raw times, if none of its rows advanced event time.
+        """Advances ``filtered``, the watermark of rows that a filter dropped, if a batch had no usable event time.
 
         This matters only at the end of the file. Until then, this partition is read before those that are ahead anyway.
         """
@@ -196,6 +196,6 @@ class PartitionTime:
         return future_rows
 
     def replay(self, cut: PartitionCut) -> None:
-        """Restores the horizon and the filtered watermark of a journaled epoch before it is replayed."""
+        """Prepares an epoch's replay: restores its limit for future-dated rows, and the watermark of dropped rows."""
         self._horizon = min([future_rows.least - 1 for future_rows in cut.future], default=TIME_MAX)
         self.filtered = cut.filtered

@@ -131,7 +131,7 @@ class SinkWriter:
         return bool(self._buffered.pieces)
 
     def prepare(self, epoch: int) -> None:
-        """Opens the files that the only worker will most likely write in an epoch."""
+        """Opens an epoch's likely output files in advance. Used only if the stream has a single worker."""
         if self._is_prepared:
             self._ahead.open(file_name(epoch, 0))
 

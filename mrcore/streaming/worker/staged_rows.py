@@ -98,6 +98,7 @@ class StagedFiles:
             part.write(memoryview(text))
 
     def _open(self) -> None:
+        """Opens one file for each destination, reusing those that were opened in advance."""
         ready = [] if self._ahead is None else self._ahead.take(self._name)
         for part in ready:
             self._opened.push(part)
