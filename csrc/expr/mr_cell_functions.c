@@ -132,7 +132,8 @@ static scale_factors compute_scale_factors(const mr_cell_call *call)
     return scaling;
 }
 
-/* Loads a wide, int or decimal value as a 128-bit integer. Returns 0 if it does not fit. */
+/* Loads an int, a decimal or a wide number (one stored as a byte string) as a 128-bit integer. Returns 0 if it does not
+ * fit. */
 static inline int load_wide(const mr_column *column, size_t row, mr_wide *value)
 {
     if (mr_type_is_text(column->type))
@@ -147,8 +148,8 @@ static inline int rescale(mr_wide *value, mr_wide unit)
     return unit == 1 || !__builtin_mul_overflow(*value, unit, value);
 }
 
-/* Stores a 128-bit result, as 16 bytes in a wide column and otherwise as an int64. Returns MR_CORRUPT if it does not
- * fit in int64. */
+/* Stores a 128-bit result: as 16 bytes if `out` holds byte strings, and otherwise as an int64. In the second case,
+ * returns MR_CORRUPT if it does not fit. */
 static inline mr_status put_wide(mr_column *out, size_t row, mr_wide value, mr_room_left *buffer)
 {
     if (!mr_type_is_text(out->type)) {
@@ -196,7 +197,7 @@ static inline int checked_arithmetic(mr_cell_operation operation, mr_wide *x, mr
     return !overflows && -scaling->limit < *x && *x < scaling->limit;
 }
 
-/* Computes one row of an MR_WIDE_* operation. Returns MR_CORRUPT if the row must fall back to Python. */
+/* Computes one row of an operation on 128-bit numbers. Returns MR_CORRUPT if the row must fall back to Python. */
 static inline mr_status compute_wide(const mr_cell_call *call, const scale_factors *scaling, mr_column *out,
                                      const mr_column *a, const mr_column *b, const mr_column *c, size_t row,
                                      mr_room_left *buffer)
@@ -239,8 +240,8 @@ static inline mr_status compute_wide(const mr_cell_call *call, const scale_facto
     }
 }
 
-/* Extracts one 26-bit limb from each wide number in rows [*next, rows). Stops with MR_CORRUPT at a value that does not
- * fit in 128 bits. A sum needs five limbs per value, so this has its own loop, inlined with a constant shift. */
+/* Extracts one 26-bit limb from each 128-bit number in rows [*next, rows). Stops with MR_CORRUPT at a value that does
+ * not fit in 128 bits. A sum needs five limbs per value, so this has its own loop, inlined with a constant shift. */
 static inline mr_status extract_limbs(unsigned limb_index, mr_column *out, const mr_column *a, size_t *next,
                                       size_t rows)
 {

@@ -43,8 +43,9 @@ typedef struct {
     unsigned scale_a, scale_b, scale_out; /* fractional digits; each column holds wide numbers, ints or decimals */
 } mr_cell_call;
 
-/* Computes the rows in [*row, rows) that are not already null in `out`, and advances *row. New strings are written to
- * `buffer`. Returns MR_NEED_ROOM if it is full, or MR_CORRUPT if row *row must fall back to Python. */
+/* Applies call->operation, an operation on nested values or 128-bit numbers, to the rows in [*row, rows) that are not
+ * already null in `out`. Advances *row. New strings are written to `buffer`. Returns MR_NEED_ROOM if it is full, or
+ * MR_CORRUPT if row *row must fall back to Python. */
 mr_status mr_cell_compute(const mr_cell_call *call, mr_column *out, const mr_column *a, const mr_column *b,
                           const mr_column *c, size_t *row, size_t rows, mr_room_left *buffer);
 

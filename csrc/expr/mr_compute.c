@@ -270,6 +270,7 @@ static uint32_t *find_set_slot(const mr_column *set, size_t mask, mr_string text
     return &set->codes[index];
 }
 
+/* Builds the hash table of a set of strings in set->codes. A small set is searched linearly, and gets no table. */
 void mr_set_index(mr_column *set)
 {
     const size_t count = (size_t)set->numbers[0], slots = mr_set_slots(count);
@@ -391,8 +392,8 @@ static inline __attribute__((always_inline)) void gather_selected(const mr_compu
     const uint16_t *selection = computer->kept;
     size_t rows = computer->rows, i = 0;
     uint8_t block[8 * sizeof(mr_string)];
-    /* If few rows were dropped, copy eight adjacent rows at once. With more gaps, the branch is mispredicted too often.
-     */
+    /* If few rows were dropped, copy eight adjacent rows at once. With more gaps, the test for adjacent rows is
+     * mispredicted too often. */
     while (computer->dropped <= rows / 32 && i + 8 <= rows) {
         if (selection[i + 7] - selection[i] == 7) {
             memcpy(block, (const uint8_t *)from + selection[i] * size, 8 * size);
@@ -430,8 +431,8 @@ static void compact_column(const mr_computer *computer, mr_column *column, const
 
 /* ---- steps ----------------------------------------------------------------------------------- */
 
-/* Computes the output column of one step. If PARSE fails with MR_CORRUPT, *rows is set to the index of the invalid row.
- */
+/* Computes the output column of one step of an expression. If parsing a number fails, returns MR_CORRUPT and sets *rows
+ * to the index of the invalid row. */
 static mr_status compute_step(const mr_vector *vector, const mr_step *step, mr_column *column, size_t *rows,
                               mr_arena *text)
 {
@@ -515,8 +516,8 @@ static int fill_cache(const mr_computer *computer, const mr_step *step, mr_step_
 
 /* Computes a step by looking up cached results by dictionary code. Returns 0 if it must be computed row by row instead.
  *
- * The cache is filled only after as many rows have used the dictionary as it has entries. This limits the work to twice
- * the minimum, however few rows of the row group remain.
+ * Filling the cache costs one evaluation per dictionary entry, so it waits until that many rows have used the
+ * dictionary. The total work is then at most twice the minimum, even if few rows of the row group remain.
  */
 static int compute_from_cache(const mr_computer *computer, const mr_step *step)
 {

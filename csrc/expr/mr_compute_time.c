@@ -52,6 +52,8 @@ static int parse_time(mr_type type, mr_string text, const char *format, int64_t 
     return 1;
 }
 
+/* Runs one operation on dates or timestamps: extracts a field, computes a difference in seconds, or converts to the
+ * type of `out`. Text that is not a valid time gives null. */
 void mr_compute_time(mr_operation operation, mr_column *out, const mr_column *a, const mr_column *b, size_t rows)
 {
     char format[MR_FORMAT_BYTES + 1] = "";

@@ -202,8 +202,8 @@ static void read_float(mr_column *out, mr_string text, size_t row, size_t rows)
     memcpy(&out->numbers[row], &value, sizeof value);
 }
 
-/* Runs a conversion with a numeric result on all non-null rows. Invalid input gives null; overflow returns MR_OVERFLOW.
- */
+/* Runs a conversion with a numeric result on all non-null rows. Invalid input gives null. Returns MR_OVERFLOW if a
+ * result is out of range. */
 static mr_status convert_number(mr_conversion operation, mr_column *out, const mr_column *a, const mr_column *b,
                                 size_t rows)
 {
