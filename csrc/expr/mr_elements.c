@@ -49,8 +49,9 @@ static int text_equals(mr_string text, const char *word)
     return text.size == strlen(word) && !memcmp(text.at, word, text.size);
 }
 
-/* Like mr_value_parse(), but also accepts decimals with an exponent, such as 1.0E-7, which Python writes for small
- * values. The mantissa is parsed at a scale reduced by the exponent, which gives the same unscaled integer. */
+/* Parses text as a value of `type`. Unlike mr_value_parse(), it accepts decimals with an exponent, such as 1.0E-7,
+ * which Python writes for small values. The mantissa is parsed at a scale reduced by the exponent, which gives the same
+ * unscaled integer. */
 static mr_status parse_value(mr_type type, mr_string text, int64_t *value)
 {
     const uint8_t *exponent_mark = mr_type_is_decimal(type) && text.size ? memchr(text.at, 'E', text.size) : NULL;

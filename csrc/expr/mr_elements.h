@@ -112,7 +112,8 @@ static inline int mr_elements_take(mr_elements *iterator, mr_element *element, u
     return *value_end == separator && iterator->at < end;
 }
 
-/* The slow path of mr_element_read(), for everything except unescaped strings that are read as strings. */
+/* Decodes a JSON value as `type` into *item. Returns 0 if it has another type. This is the slow path of
+ * mr_element_read(), for everything except unescaped strings that are read as strings. */
 int mr_element_convert(mr_element element, mr_type type, int allow_casts, uint8_t **scratch, mr_item *item);
 
 /* Decodes a JSON value as `type`. Returns 0 if it has another type. With `allow_casts`, a string can be read as a
@@ -126,7 +127,8 @@ static inline int mr_element_read(mr_element element, mr_type type, int allow_ca
     return 1;
 }
 
-/* The slow path of mr_member_read(), for scalars that must be widened or converted. */
+/* Converts a binary-encoded scalar to the 64-bit word in which a column of `type` stores it. Returns 0 if it does not
+ * fit. This is the slow path of mr_member_read(). */
 int mr_member_convert(const mr_layout *layout, mr_string member, mr_type type, uint64_t *number);
 
 /* Decodes one member of a binary-encoded list or struct (mr_cell.h). Returns 0 if its value does not fit `type`. The

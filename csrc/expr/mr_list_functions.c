@@ -484,8 +484,8 @@ static size_t keep_unique(const mr_list_call *call, mr_item *items, size_t count
     return unique_count;
 }
 
-/* Decodes the whole list into scratch memory, then sorts, reverses or deduplicates it, or counts its distinct values.
- */
+/* Decodes the whole list into scratch memory. Returns it sorted, reversed or deduplicated, or returns the number of its
+ * distinct values. */
 static mr_item compute_materialized(list_context *context)
 {
     const mr_list_operation operation = context->call->operation;

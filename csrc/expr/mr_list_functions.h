@@ -43,12 +43,13 @@ typedef struct {
     uint32_t field;          /* for MR_FIELD on cells: the index of the field in the struct */
 } mr_list_call;
 
-/* Computes a list operation into `out`. Arguments and statuses are as for mr_convert(). On MR_CORRUPT, call->fault
- * describes the error. */
+/* Computes a list operation into the preallocated column `out`. Pass `a` for unused operands. Returns MR_OVERFLOW if a
+ * sum overflows, or MR_NEED_ROOM if the arena is too small. On MR_CORRUPT, call->fault describes the error. */
 mr_status mr_list_compute(mr_list_call *call, mr_column *out, const mr_column *a, const mr_column *b,
                           const mr_column *c, size_t rows, mr_arena *arena);
 
-/* The part of mr_list_compute() that implements the MR_SPLIT* operations. */
+/* Splits each text of `a` at the separator `b`, for mr_list_compute(). Depending on call->operation, outputs the list
+ * of parts, their count, or the part at index `c`. */
 mr_status mr_split_compute(mr_list_call *call, mr_column *out, const mr_column *a, const mr_column *b,
                            const mr_column *c, size_t rows, mr_arena *arena);
 
