@@ -203,8 +203,8 @@ static const uint8_t *null_flags(const mr_column *column)
     return column->nulls ? column->null : none;
 }
 
-/* Clamps `a` to [b, c], ignoring null bounds, or computes the least or greatest of `a` and `b`, preferring values that
- * are not null or NaN. */
+/* Computes CLIP, LEAST or GREATEST. CLIP clamps `a` to [b, c], and ignores a null bound. The other two choose between
+ * `a` and `b`, and prefer a value that is neither null nor NaN. */
 INLINE void clip_or_min_max(mr_type type, mr_math_operation operation, mr_column *out, mr_column a, mr_column b,
                             mr_column c, size_t rows)
 {

@@ -30,8 +30,8 @@ static int should_round_up(uint128 quotient, uint128 residue, uint128 divisor, i
     return residue > distance_up || (residue == distance_up && (sticky || (quotient & 1)));
 }
 
-/* Rounds a double to `places` decimal places, with ties to even. The direction is decided exactly, in 128-bit integers.
- */
+/* Rounds a double to `places` decimal places, with ties to even. Whether to round up or down is decided exactly, in
+ * 128-bit integers. */
 double mr_round_float(double value, int64_t places)
 {
     places = clamp_places(places);

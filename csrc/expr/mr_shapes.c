@@ -50,8 +50,8 @@ int32_t mr_shapes_class(const mr_shapes *shapes, mr_string text, size_t offset, 
     return class_at(shapes, text, offset, size);
 }
 
-/* Appends the symbol of the `size`-byte character at text position `offset`. An invalid byte always gets a one-byte
- * symbol, because a longer one could overflow the buffer. */
+/* Appends a symbol for the `size`-byte character at text position `offset`. A symbol stands for all characters that the
+ * regex treats alike. An invalid byte always gets a one-byte symbol, because a longer one could overflow the buffer. */
 static inline void put_symbol(shape_writer *out, int32_t class, size_t offset, size_t size)
 {
     uint32_t symbol = (uint32_t)class & (size == 1 ? 0x7F : 0xFFFF);
@@ -143,8 +143,8 @@ MR_TARGET_AVX2 static inline unsigned membership_mask(__m256i bytes, const uint8
     return ~(unsigned)_mm256_movemask_epi8(_mm256_cmpeq_epi8(matches, _mm256_setzero_si256()));
 }
 
-/* Returns the offset of the next byte that may start a match or is not ASCII, or the end of the text. Also skips most
- * starts that are followed too soon by a byte that no match contains. */
+/* Returns the offset of the next byte that may start a regex match or is not ASCII, or the end of the text. Also skips
+ * most starts where even the shortest match would include a byte that the regex never matches. */
 MR_TARGET_AVX2 static size_t skip_to_candidate_avx2(const mr_shapes *shapes, mr_string text, size_t offset)
 {
     for (unsigned count = 32; count == 32; offset += count) {
@@ -157,8 +157,8 @@ MR_TARGET_AVX2 static size_t skip_to_candidate_avx2(const mr_shapes *shapes, mr_
     return offset;
 }
 
-/* Translates ASCII to regex symbols, 32 bytes at a time, up to a byte that is not ASCII or that no match contains.
- * Returns the offset at which it stopped. */
+/* Appends a symbol for each ASCII character, 32 at a time; characters that the regex treats alike share a symbol. Stops
+ * at a byte that is not ASCII or that no match contains, and returns its offset. */
 MR_TARGET_AVX2 static size_t put_ascii_avx2(const mr_shapes *shapes, mr_string text, size_t offset, shape_writer *out)
 {
     size_t used = out->used, start = offset;
@@ -209,8 +209,9 @@ static inline size_t skip_to_candidate(const mr_shapes *shapes, mr_string text, 
     return offset;
 }
 
-/* Translates ASCII to regex symbols, collapsing runs where allowed. Stops at the end of the text, or at a byte that is
- * not ASCII or that no match contains, and returns that offset. */
+/* Appends a symbol for each ASCII character, collapsing runs where allowed; characters that the regex treats alike
+ * share a symbol. Stops at the end of the text, or at a byte that is not ASCII or that no match contains, and returns
+ * that offset. */
 static inline size_t put_ascii(const mr_shapes *shapes, mr_string text, size_t offset, shape_writer *out)
 {
 #if defined(__x86_64__)

@@ -80,9 +80,13 @@ static inline size_t mr_shapes_capacity(size_t size)
     return size + size / 2 + 64;
 }
 
-/* Finds the next candidate piece of a text shorter than 4 GiB, and writes its shape to shape[0, *size). places[i]
- * receives the text offset of shape byte i, and places[*size] the end offset. Returns MR_NEED_INPUT if there are no
- * more pieces, or MR_CORRUPT if `classify` failed. */
+/* Finds the next stretch of text that may contain a regex match, and writes its shape to shape[0, *size). The shape is
+ * a copy in which characters that the regex treats alike become the same symbol. places[i] receives the text offset of
+ * shape byte i, and places[*size] the end offset.
+ *
+ * The text must be shorter than 4 GiB. Returns MR_NEED_INPUT if there are no more candidates, or MR_CORRUPT if
+ * `classify` failed.
+ */
 mr_status mr_shapes_next(const mr_shapes *shapes, mr_string text, mr_shape_cursor *cursor, uint8_t *shape,
                          uint32_t *places, size_t *size);
 

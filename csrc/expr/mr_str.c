@@ -142,8 +142,8 @@ INLINE uint8_t *append(uint8_t *to, mr_string text)
     return to + text.size;
 }
 
-/* Writes a text padded to options->number characters. ZFILL pads after a leading sign. Returns the end of the output.
- */
+/* Writes a text padded to options->number characters. MR_STR_ZFILL pads after a leading sign. Returns the end of the
+ * output. */
 INLINE uint8_t *pad(const mr_str_options *options, uint8_t *to, mr_string text)
 {
     size_t length = mr_characters_count(text), pad_count = length < options->number ? options->number - length : 0;
