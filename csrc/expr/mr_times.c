@@ -156,8 +156,9 @@ INLINE uint64_t remainder_by(uint64_t value, uint64_t divisor, uint64_t inverse)
     return rest >= divisor ? rest - divisor : rest;
 }
 
-/* Rounds each time plus `ahead` down to the start of its period: `months` months aligned to January 1970, or if that is
- * 0, `size` microseconds aligned to `origin`. */
+/* Adds `ahead` microseconds to each time, then rounds it down to the start of its period. If `months` is not 0, periods
+ * have that many months and are aligned to January 1970. Otherwise they have `size` microseconds and are aligned to
+ * `origin`. */
 INLINE mr_status floor_to(mr_column *out, const mr_column *a, size_t rows, int32_t months, int64_t size, int64_t origin,
                           int64_t ahead)
 {
@@ -378,8 +379,8 @@ INLINE uint8_t *put_name(uint8_t *to, const char name[10], int is_short)
 
 #define DIRECTIVE_BYTES 16 /* maximum bytes written by one directive */
 
-/* Formats one time with a compiled strftime pattern of (padding, directive) byte pairs. Returns the end of the output.
- */
+/* Formats one time with a compiled strftime pattern, which consists of (padding, directive) byte pairs. Returns the end
+ * of the output. */
 INLINE uint8_t *put_time(uint8_t *to, int32_t days, uint64_t us_of_day, mr_string pattern)
 {
     static const char months[][10] = {"January", "February", "March",     "April",   "May",      "June",

@@ -41,8 +41,8 @@ mr_status mr_times_move(mr_cpu_level level, mr_column *out, const mr_column *a, 
 mr_status mr_times_scale(mr_cpu_level level, mr_column *out, const mr_column *a, size_t rows, int64_t multiply,
                          int64_t divide);
 
-/* Converts durations, given as float seconds or int days, to units of `unit` microseconds. An int result is truncated.
- */
+/* Converts durations, given as float seconds or int days, to units of `unit` microseconds. An int result is truncated
+ * toward zero. */
 mr_status mr_times_total(mr_cpu_level level, mr_column *out, const mr_column *a, size_t rows, int64_t unit);
 
 /* Parses strings with an mr_time_parse() format, or with the common formats if `format` is empty. Invalid strings
@@ -85,8 +85,8 @@ typedef struct {
 } mr_zone;
 
 /* Converts timestamps between UTC and local time. On MR_NEED_ROOM, add the day zone->wanted to zone->days and call
- * again. Returns MR_CORRUPT if the time in row zone->row is ambiguous or nonexistent and the choice is MR_ZONE_RAISE.
- */
+ * again. With the choice MR_ZONE_RAISE, an ambiguous or nonexistent local time returns MR_CORRUPT, and zone->row is its
+ * row. */
 mr_status mr_times_convert(mr_zone *zone, mr_column *out, const mr_column *a, size_t rows);
 
 #endif

@@ -226,9 +226,9 @@ MR_TARGET_AVX2 static size_t select_avx2(const uint64_t *condition, size_t rows,
     return select_from(condition, i, rows, selection, count);
 }
 
-/* Returns the last selected row plus 1, which limits vector loads, or 0 if fewer than 3/4 of the rows up to it are
- * selected. In a dense selection, one output vector nearly always comes from two adjacent input vectors, so a
- * permutation can gather it. */
+/* Returns the last selected row plus 1 if the selection is dense, and otherwise 0. Dense means that at least 3/4 of the
+ * rows up to that one are selected. One output vector then nearly always comes from two adjacent input vectors, so a
+ * permutation can gather it. The result bounds these vector loads. */
 INLINE size_t dense_end(const uint16_t *selection, size_t count)
 {
     size_t end = count ? selection[count - 1] + 1u : 0;
