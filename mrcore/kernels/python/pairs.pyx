@@ -165,7 +165,7 @@ cdef class PairWriter(Sink):
         return self.add(key, size, self.value.bytes, self.value.used)
 
     cdef int take_value(self, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size) except -1:
-        """Consumes a pair whose key and value are encoded. The value must suit the fold, and not be an int."""
+        """Adds an encoded pair to the sort buffer. The value must be valid for the aggregate, and not be an int."""
         self.pairs += 1
         if self.is_uniform:
             self.leave_table()
@@ -217,7 +217,7 @@ cdef class PairWriter(Sink):
         return 0
 
     cdef int add_value(self, const uint8_t *key, size_t size, object value) except -1:
-        """Checks that the fold accepts ``value``, encodes it, and adds the pair to the sort buffer."""
+        """Checks that the aggregate accepts ``value``, encodes it, and adds the pair to the sort buffer."""
         if self.wanted != ANYTHING and type(value) is not int and not (self.wanted == NUMBERS and type(value) is float):
             check_value(self.fold, value)
         self.value.used = 0
@@ -288,7 +288,10 @@ cdef class PairWriter(Sink):
         return 0
 
     def take_ones(self, CountTable table not None):
-        """Adds each key of a count table to the sort buffer, with a run of that many 1s (see :class:`Groups`)."""
+        """Adds each key of a count table to the sort buffer.
+
+        A count of n is stored as n values equal to 1, run-length encoded (see :class:`Groups`).
+        """
         cdef mr_table_cursor cursor
         cdef uint8_t[32] short_key  # at least MR_TABLE_SCRATCH and MR_RADIX_ADD_SLACK
         cdef const uint8_t *key
@@ -371,7 +374,7 @@ cdef inline const char *text_of(object key, Py_ssize_t *size, uint8_t *buffer) e
 
 
 cdef int check_value(str fold, object value) except -1:
-    """Raises YieldError for a value that the fold cannot accept, regardless of the key's other values."""
+    """Raises YieldError for a value that the aggregate ``fold`` (sum, mean, min or max) can never accept."""
     if fold == "sum" or fold == "mean":
         if not isinstance(value, (float, int)):
             raise YieldError(f"{fold.title()} needs ints or floats, got {type(value).__name__}: "

@@ -160,7 +160,7 @@ cdef class Reducer:
         return True
 
     def elements(self, int64_t groups_max, on_progress):
-        """Yields the elements that :meth:`run` would pass to the chain.
+        """Yields the results of each group: the elements from the user's ``reduce``, or else key-value pairs.
 
         Calls ``on_progress()`` once per ``groups_max`` groups. The output is not notified of keys, because a result
         computed from these elements may belong to any of them.
@@ -217,7 +217,7 @@ cdef class Reducer:
         return self.value() if self.fold is None else values_from((self.value(),))
 
     cdef object track_readers(self, object values):
-        """Links a group's values to the call stack, so that each function has its own position, and returns them."""
+        """Returns a group's values, set up so that each user function that receives them has its own read position."""
         if self.calls is not None:
             (<Values?>values).calls = self.calls
             (<Values>values).on_second_loop = self.on_second_loop
@@ -237,7 +237,10 @@ cdef class Reducer:
         return elements_of_group(result, self.current if self.reads_key else NO_KEY, "reduce", self.ctx)
 
     cdef bint skip_or_publish(self, const uint8_t *key, size_t size) except -1:
-        """Returns True if this key's group must be skipped. Otherwise writes the group's name to the shared page."""
+        """Returns True if this key's group is in the skip list, and otherwise records it as the current group.
+
+        The group's name is written to shared memory, where another process can read it if this one dies.
+        """
         cdef uint8_t *out = &self.page[LENGTH_BYTES]
         if self.skip is not None or size > KEY_MAX:
             name = group_name((<const char *>key)[:size])
