@@ -208,7 +208,7 @@ cdef class Distributor:
         return max(self.peak_used, self.native.used) + self.index.size + self.scratch.size + len(self.out)
 
     def locate(self, uint64_t document, uint64_t base):
-        """Records that the data fed next comes from input number ``document``, starting at its byte offset ``base``."""
+        """Records the origin of the data that is fed next: input number ``document``, from byte offset ``base`` on."""
         self.lines.document = document
         self.base = base
 
