@@ -64,7 +64,10 @@ def lock_state(folder: str) -> int:
 
 
 def own_token(db: sqlite3.Connection, folder: str) -> bytes:
-    """Returns the hash of the owner's token. Creates a new token if the file ``token`` has no valid one."""
+    """Returns the hash of the token of the user who runs the service.
+
+    Creates a new token if the file ``token`` has no valid one.
+    """
     stored_hash = hash_of(_read(folder, "token"))
     if db.execute("SELECT 1 FROM tokens WHERE hash = ?", (stored_hash,)).fetchone() is not None:
         return stored_hash

@@ -90,7 +90,13 @@ class StreamController:
     # ---- starting ---------------------------------------------------------------------------------
 
     async def start(self, who: Caller, new: NewStream, key: str | None, again: str | None = None) -> Stream:
-        """Starts a stream. If this token has used the idempotency ``key`` before, only returns the earlier stream."""
+        """Starts a stream, and returns its summary.
+
+        Args:
+            key: an idempotency key. If the caller has used it before, the earlier stream is returned and none is
+                started.
+            again: the ID of the stream, if an existing stream is being started again.
+        """
         return await asyncio.shield(self._start(who, new, key, again))  # finish even if the client disconnects
 
     async def start_again(self, caller: Caller, identity: str, key: str | None) -> Stream:
@@ -101,6 +107,7 @@ class StreamController:
         return await self.start(caller, stream.submission, key, identity)
 
     async def _start(self, caller: Caller, submission: NewStream, key: str | None, expected_id: str | None) -> Stream:
+        """Validates and launches a stream, and returns its summary. A repeated idempotency ``key`` launches nothing."""
         digest = hashlib.sha256(msgspec.json.encode(("stream", submission, expected_id), order="sorted")).digest()
         async with self._lifecycle_lock:
             row = self._database.row("SELECT digest, id FROM keys WHERE owner = ? AND key = ?", caller.name, key)
@@ -116,7 +123,8 @@ class StreamController:
             folder, order = await asyncio.to_thread(self._prepare, caller, submission, expected_id)
             await self._database.write(lambda db: audit(db, caller, "started stream", folder.id))
             await self._launch(folder, order)
-            if key is not None:  # last, because a key without a process would keep a retry from starting one
+            # Store the key last. If it were stored and the launch failed, a retry would start nothing.
+            if key is not None:
                 key_row = caller.name, key, digest, folder.id, order.started
                 await self._database.write(
                     lambda db: db.execute("INSERT OR IGNORE INTO keys VALUES (?,?,?,?,?)", key_row)
@@ -159,7 +167,10 @@ class StreamController:
             os.close(log)
 
     def _state_of(self, submission: NewStream, expected_id: str | None) -> str:
-        """Returns the resolved state location. Raises Refusal if it no longer matches ``expected_id``."""
+        """Returns the resolved path or URL of a stream's state.
+
+        The stream's ID is a hash of that location. Raises Refusal if ``expected_id`` is given and the ID differs.
+        """
         state = self._lines.state_of(submission)
         if expected_id not in (None, stream_id(os.fsencode(state))):
             raise Refusal(
@@ -231,7 +242,8 @@ class StreamController:
             if stream.state not in (("running", "draining") if action == "drain" else (*ALIVE, "restarting")):
                 remedy = "drain it once it is running" if action == "drain" else "there is nothing to stop"
                 raise Refusal(409, "not_running", f"not running: stream {identity}: it is {stream.state}: {remedy}")
-            if action == "kill" and stream.state in ALIVE and not folder.is_alive:  # it may be a user's notebook
+            # It may be running inside a user's notebook process.
+            if action == "kill" and stream.state in ALIVE and not folder.is_alive:
                 raise _not_served(identity, "stop it without the 'kill' option")
             await asyncio.to_thread(folder.disable_restarts)
             if stream.state == "restarting":
@@ -282,6 +294,7 @@ def _is_restarting(folder: StreamFolder) -> bool:
 
 
 def _forget(identity: str) -> None:
+    """Deletes a stream's history record and the service's directory for it."""
     if (record := record_of(identity)) is not None:
         forget_record(os.fsencode(record.state))
     StreamFolder(identity).remove()

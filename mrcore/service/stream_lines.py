@@ -29,7 +29,7 @@ class StreamLines(CommandLines):
     takes_urls = False
 
     def state_of(self, new: NewStream) -> str:
-        """Returns the resolved path of a stream's state, or its URL with a trailing slash, as the stream spells it."""
+        """Returns the resolved path of a stream's state, or its URL. Like the stream, it ends a URL with a slash."""
         state = AllowedPaths(self._settings.roots).resolve_output(new.state)
         return state.removesuffix("/") + "/" if is_url(state) else state
 
@@ -37,7 +37,7 @@ class StreamLines(CommandLines):
         """Returns the command-line arguments of a stream.
 
         Args:
-            state: the result of :meth:`state_of`.
+            state: the resolved path or URL of the stream's state, from :meth:`state_of`.
         """
         grammar = self._settings.grammar
         refuse_secrets([submission.file, *submission.arguments, *submission.options.values()])
@@ -48,7 +48,7 @@ class StreamLines(CommandLines):
             if any("\0" in word for word in words) or sum(map(len, words)) > WORDS_BYTES_MAX:
                 raise UsageError("the command contains a NUL or exceeds 1 MiB: name a directory instead of its files")
             grammar.check(words)
-            if not is_url(state):  # only the stream can check whether the objects exist, and so have an owner
+            if not is_url(state):  # the owner of a state in an object store is checked by the stream itself
                 check_may_write(submitter, state, "state")
             if submission.output is not None and not server_kind(submission.output):
                 check_may_write(submitter, self.allowed.resolve_output(submission.output), "output")
@@ -93,6 +93,7 @@ class StreamLines(CommandLines):
         return path
 
     def _stream_arguments(self, submission: NewStream) -> list[str]:
+        """Returns a stream's positional arguments: its inputs, and for ``run`` also the job file and its arguments."""
         inputs = [self._input(path) for path in submission.inputs]
         if submission.verb == "run":
             return [

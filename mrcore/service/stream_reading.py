@@ -360,6 +360,7 @@ def _watermark_lag_s(status: _Brief) -> float | None:
 
 
 def _seconds_of(watermark: str) -> float | None:
+    """Converts an ISO watermark, read as UTC, to Unix seconds. Returns None if it is not a time."""
     try:
         return datetime.datetime.fromisoformat(watermark).replace(tzinfo=datetime.UTC).timestamp()
     except ValueError:  # no watermark yet, or the stream is drained

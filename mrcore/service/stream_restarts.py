@@ -40,7 +40,7 @@ DELAY_S = 1.0
 DELAY_S_MAX = 300.0
 HEALTHY_S = 60.0
 PROGRESS_S = 10.0
-"""The restart count is reset by a run of ``HEALTHY_S``, or of ``PROGRESS_S`` if it checkpointed and was killed."""
+"""A run of ``HEALTHY_S`` resets the restart count. ``PROGRESS_S`` is enough if it crashed after a checkpoint."""
 _LAST_REQUESTS = """
 SELECT subject, what, max(number) FROM audit
 WHERE what IN ('started stream', 'stopped stream', 'drained stream', 'killed stream') GROUP BY subject
@@ -202,6 +202,7 @@ class StreamRestarts:
             await self._schedule(folder, pending)
 
     def _forget(self, folder: StreamFolder) -> None:
+        """Stops watching a stream, and cancels and disables its restarts."""
         folder.disable_restarts()
         del self._watched[folder.id]
         self._pending.pop(folder.id, None)
