@@ -26,8 +26,8 @@ static uint8_t *put_unescaped_string(uint8_t *out, const uint8_t *input, const u
     return out + (end - 1 - input);
 }
 
-/* Skips the group key at the start of a piece key, and sets *last to the start of the group key's last column. Returns
- * the end of the group key, or NULL if it is corrupt. */
+/* Skips the group key with which the key of a partial session starts, and sets *last to the start of its last column.
+ * Returns the end of the group key, or NULL if it is corrupt. */
 static const uint8_t *skip_group_key(const mr_session_writer *writer, const uint8_t *key, const uint8_t *end,
                                      const uint8_t **last)
 {
@@ -39,7 +39,7 @@ static const uint8_t *skip_group_key(const mr_session_writer *writer, const uint
     return key;
 }
 
-/* Returns whether a piece key belongs to the current group. A matching prefix is enough unless FF follows it: then the
+/* Returns whether `key` starts with the current group key. A matching prefix is enough unless FF follows it: then the
  * final 00 is an escaped byte inside a longer string. */
 static int is_in_current_group(const mr_session_writer *writer, const uint8_t *key, size_t size)
 {
@@ -47,7 +47,8 @@ static int is_in_current_group(const mr_session_writer *writer, const uint8_t *k
     return writer->begun && size > len && !memcmp(key, writer->key, len) && key[len] != 0xFF;
 }
 
-/* Makes the group of a piece key the current group, and stores its key in the encodings for pieces and for sessions. */
+/* Makes the group key at the start of `key` the current group. Stores it twice in writer->key: unchanged, for the keys
+ * of partial sessions, and as it is encoded in the keys of output rows. */
 static mr_status begin_group(mr_session_writer *writer, const uint8_t *key, size_t size)
 {
     const uint8_t *last, *end = skip_group_key(writer, key, key + size, &last);
@@ -70,8 +71,8 @@ static mr_status begin_group(mr_session_writer *writer, const uint8_t *key, size
 
 /* ---- pieces ---------------------------------------------------------------------------- */
 
-/* Decodes a piece's first or last time, stored as an int min or max state (mr_state.h) relative to `start`. Returns the
- * end of the state, or NULL if it is corrupt or `input` is NULL. */
+/* Decodes the first or last time of a partial session, stored as an int min or max state (mr_state.h) relative to
+ * `start`. Returns the end of the state, or NULL if it is corrupt or `input` is NULL. */
 static const uint8_t *get_time(const uint8_t *input, const uint8_t *end, int64_t start, int64_t *time)
 {
     uint64_t relative_time;
@@ -83,9 +84,11 @@ static const uint8_t *get_time(const uint8_t *input, const uint8_t *end, int64_t
     return input;
 }
 
-/* Decodes a partial session from its states and the part of its key after the group key. Sets *from to a lower bound
- * for the start of this and all later pieces: the start of the time bucket, or the piece's own start if it sorts last
- * in the bucket. */
+/* Decodes a partial session (a piece) from its aggregate states and the part of its key after the group key.
+ *
+ * Sets *from to a lower bound for the start of this and all later pieces. For a piece of on-time rows, which sorts last
+ * in its time bucket, that is its own start. For any other piece, it is the start of the bucket.
+ */
 static mr_status decode_piece(const mr_session_writer *writer, const uint8_t *key, const uint8_t *key_end,
                               const uint8_t *states, size_t size, mr_piece *piece, int64_t *from)
 {
@@ -93,7 +96,7 @@ static mr_status decode_piece(const mr_session_writer *writer, const uint8_t *ke
     mr_string text;
     size_t escapes;
     int null = 0;
-    /* The key's numbers are the cell, the doubt and the turn (mr_pieces.h). */
+    /* The key's numbers are the time bucket, the cutoff (0 if on time) and the sequence number (mr_pieces.h). */
     for (int i = 0; key && i < 3; i++)
         key = null ? 0 : mr_ordered_get(key, key_end, MR_TYPE_INT, 0, &null, &numbers[i], &text, &escapes);
     if (key != key_end || null || __builtin_mul_overflow((int64_t)numbers[0], writer->sessions.gap, from))
@@ -118,7 +121,8 @@ static mr_status decode_piece(const mr_session_writer *writer, const uint8_t *ke
 
 static const char *const PANES[] = {"on_time", "late", "early"}; /* indexed by mr_session_kind */
 
-/* Sets the last two states of the output row: the pane name, and a JSON list of the windows that the row supersedes. */
+/* Sets the last two aggregate states of the output row: why it is emitted ("on_time", "late" or "early"), and a JSON
+ * list of the previously emitted windows that it supersedes. */
 static mr_status put_panes(mr_session_writer *writer)
 {
     const mr_session *session = &writer->session;
@@ -169,8 +173,8 @@ static uint8_t *put_session_key(const mr_session_writer *writer, uint8_t *out)
     return out + writer->shown_size;
 }
 
-/* Writes the piece key of a session that is retained for the next pass, and updates its minimum and maximum time
- * states. Returns the end of the key. */
+/* Writes the key under which a stream retains a session, so that its next pass reads it back as a partial session. Also
+ * stores the session's first and last time in its aggregate states. Returns the end of the key. */
 static uint8_t *put_piece_key(const mr_session_writer *writer, uint8_t *out)
 {
     const mr_session *session = &writer->session;
@@ -186,7 +190,8 @@ static uint8_t *put_piece_key(const mr_session_writer *writer, uint8_t *out)
     return mr_ordered_put_int(out, session->doubtful ? session->turn : session->changed);
 }
 
-/* Lowers writer->due to the watermark at which the retained session closes, or the possibly late row can be applied. */
+/* Updates writer->due, the lowest watermark at which there is more output, for the entry being retained. An open
+ * session is due when it closes. A possibly late row also waits until the watermark reaches its cutoff. */
 static void update_due_watermark(mr_session_writer *writer)
 {
     const mr_session *session = &writer->session;
@@ -226,8 +231,8 @@ static mr_status encode_session(mr_session_writer *writer)
     return MR_OK;
 }
 
-/* Adds a record whose key is in writer->out to a sort buffer: writer->kept for a retained session, otherwise `radix`.
- */
+/* Adds a record, whose key is in writer->out, to a sort buffer: writer->kept for a session that is retained for the
+ * next pass, and `radix` for a session that is emitted. */
 static mr_status put_record(mr_session_writer *writer, mr_radix *radix, size_t key_size, const uint8_t *value,
                             size_t value_size)
 {
@@ -254,7 +259,7 @@ static mr_status add_superseded_window(mr_session_writer *writer, mr_radix *radi
     return status;
 }
 
-/* Adds the next value of the session to the sort buffer. */
+/* Adds the session's next input value to the sort buffer, for aggregates such as the median that need all values. */
 static mr_status add_value(mr_session_writer *writer, mr_radix *radix)
 {
     const uint8_t *key_suffix, *value;
@@ -296,7 +301,7 @@ static mr_status add_session(mr_session_writer *writer, mr_radix *radix)
     return MR_OK;
 }
 
-/* Adds all pending sessions to the sort buffer. Called once no later piece can merge with them. */
+/* Adds all pending sessions to the sort buffer. Called once no later partial session can merge with them. */
 static mr_status flush_sessions(mr_session_writer *writer, mr_radix *radix)
 {
     for (;;) {
@@ -318,8 +323,9 @@ static void clear_capacity_requests(mr_session_writer *writer)
     sessions->want_held = sessions->want_bytes = sessions->want_open = sessions->want_values = sessions->want_shown = 0;
 }
 
-/* Attaches a series record to the last piece. The record holds a value or, if its series number is SUPERSEDED_SERIES,
- * an emitted window that the piece supersedes. */
+/* Attaches a record to the last partial session that was read. The record holds an input value for an aggregate such as
+ * the median. If `key_suffix` starts with SUPERSEDED_SERIES, it instead holds an emitted window that the session
+ * supersedes. */
 static mr_status add_series_record(mr_session_writer *writer, const uint8_t *key_suffix, size_t suffix_size,
                                    const uint8_t *value, size_t size)
 {
@@ -345,7 +351,7 @@ static mr_status add_piece(mr_session_writer *writer, const uint8_t *key, size_t
 {
     mr_piece piece;
     int64_t from;
-    /* A series record starts with 0 in place of a row count. */
+    /* The record of a value starts with 0 in place of a row count. */
     if (size && !*states) {
         if (!writer->piece_size || key_size <= writer->piece_size)
             return MR_CORRUPT;

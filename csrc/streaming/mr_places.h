@@ -13,8 +13,7 @@
 
 typedef struct {
     int64_t last; /* start of the newest pane that has rows */
-    /* Row count per pane, newest first. The final entry counts the rows that are in older panes or late for a window.
-     */
+    /* Row count per pane, newest first. The last entry counts the rows in older panes or late for a window. */
     size_t rows[MR_BATCH_PANES_MAX + 1];
 } mr_places;
 

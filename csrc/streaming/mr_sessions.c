@@ -53,8 +53,7 @@ static size_t link_size(mr_link link)
     return sizeof link + link.states + link.values;
 }
 
-/* Returns MR_OK if one more session with `size` bytes of states and values fits, and otherwise requests larger buffers.
- */
+/* Returns MR_OK if one more session with `size` bytes of states and values fits. If not, requests larger buffers. */
 static mr_status check_buffer_capacity(mr_sessions *sessions, size_t size)
 {
     size_t bytes = sessions->used + sizeof(mr_link) + size;

@@ -112,11 +112,13 @@ typedef struct {
  */
 mr_status mr_sessions_add(mr_sessions *sessions, const mr_piece *piece, int64_t from);
 
-/* Attaches a value to the last piece added. The value is a series record (mr_record.h) without its group key. */
+/* Attaches an input value to the last partial session added, for aggregates such as the median that need all values.
+ * The value is given as a record (mr_series.h) without its group key. */
 mr_status mr_sessions_add_value(mr_sessions *sessions, const uint8_t *key, size_t key_size, const uint8_t *value,
                                 size_t value_size);
 
-/* Records that the last piece added, a retained session, supersedes the emitted window from `start` to `end`. */
+/* Records that the last session added, which an earlier pass retained, supersedes the emitted window from `start` to
+ * `end`. */
 mr_status mr_sessions_add_superseded(mr_sessions *sessions, int64_t start, int64_t end);
 
 /* Fetches the next session to emit or retain, and sets *found to whether there was one.

@@ -93,8 +93,8 @@ static uint64_t apply_possibly_late_row(mr_sessions *sessions)
     return 0;
 }
 
-/* Handles the common case in which the newest session is the only pending one, and is either emitted or retained but
- * not both. Then sets *session and returns 1; otherwise returns 0. */
+/* Takes the fast path of a flush, for a single pending session. Sets *session and returns 1 if that session is only
+ * emitted, or only retained for the next pass. Returns 0 if the general path is needed. */
 static int try_single_session(mr_sessions *sessions, mr_session *session)
 {
     int is_open = sessions->end > sessions->border;
@@ -162,7 +162,7 @@ static void record_emitted_window(mr_sessions *sessions)
     sessions->shown[session->shown - 1] = (mr_emitted_window){session->start, session->end, 0};
 }
 
-/* Marks the buffered session at `index` as emitted in the pane `kind`, and returns it. */
+/* Marks the buffered session at `index` as emitted (on time, late or early, as given by `kind`), and returns it. */
 static mr_session *mark_emitted(mr_sessions *sessions, size_t index, mr_session_kind kind)
 {
     mr_session *session = &sessions->held[index];
@@ -189,8 +189,11 @@ static mr_session *close_next(mr_sessions *sessions, int64_t until)
     return 0;
 }
 
-/* Returns the next entry that outlives this pass, or NULL if there is none. A changed session may first be returned as
- * an early or late row, and is then returned to be retained. The unapplied possibly late rows come last. */
+/* Returns the next buffered entry that the stream must retain for its next pass, or NULL if there is none.
+ *
+ * A changed session may be returned twice: first to be emitted as an early or late result, then to be retained.
+ * Possibly late rows that have not been applied yet come after all sessions.
+ */
 static mr_session *next_remaining(mr_sessions *sessions)
 {
     if (sessions->at < sessions->count) {
