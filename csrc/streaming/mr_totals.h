@@ -67,8 +67,10 @@ mr_status mr_totals_put(mr_totals *totals, const uint8_t *block, size_t size, si
  * MR_CORRUPT. */
 mr_status mr_totals_missing(const mr_totals *totals, const uint8_t *block, size_t size, uint8_t *out, size_t *out_size);
 
-/* Collects up to n changed totals as entries, and clears their changed flags. Scans from arena offset *from, and
- * advances it. An entry's value is the sum, or the address of the size-prefixed states. Returns the number of entries.
+/* Collects up to n changed totals as entries, and clears their changed flags. Returns the number of entries.
+ *
+ * Scans from arena offset *from, and advances it. An entry's value is the sum, or the address of the size-prefixed
+ * states.
  */
 size_t mr_totals_changed(mr_totals *totals, size_t *from, mr_entry *entries, size_t n);
 

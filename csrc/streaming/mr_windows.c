@@ -114,15 +114,17 @@ static int64_t end_after(const mr_windows *windows, int64_t time)
     return time + windows->every - floor_mod(time - windows->offset - windows->size, windows->every);
 }
 
-/* Returns the time after which a window must end to accept a row. This is the row's own time, unless the row is late.
- */
+/* Returns the time after which a window must end to accept a row: the row's own time, unless the row is late. */
 static int64_t closed_until(const mr_windows *windows, int64_t time, int64_t watermark)
 {
     return watermark >= time + windows->grace ? watermark + 1 - windows->grace : time;
 }
 
-/* Assigns rows to windows when each row has at most one result, so one call handles the whole batch. Returns the number
- * of results. Most rows are in the same windows as the previous row, and need no division. */
+/* Assigns a whole batch of rows to windows, with at most one result per row. Returns the number of results.
+ *
+ * A result is the start and end of the row's tumbling window. With `together`, it is the ends of the row's first open
+ * and last sliding window. Most rows are in the same windows as the previous row, and need no division.
+ */
 static inline size_t run_one_per_row(const mr_windows windows, int together, const uint64_t *times,
                                      const uint64_t *watermarks, size_t rows, mr_windows_cursor *cursor,
                                      uint32_t *selection, uint64_t *starts, uint64_t *ends)

@@ -40,9 +40,11 @@ static inline size_t mr_characters_count(mr_string text)
            ((mr_character_start_flags(text.at + text.size - 8) >> 8 * (pos + 8 - text.size)) * MR_EACH_BYTE >> 56);
 }
 
-/* Finds the first byte of character *number, counted from 0 at the start of the text or, with `from_end`, at its end.
- * Returns the number of bytes before that byte or, with `from_end`, after it. If the text is too short, returns its
- * size and subtracts its character count from *number. */
+/* Finds the first byte of character *number, counted from 0, and returns the number of bytes before it.
+ *
+ * With `from_end`, counts characters from the end of the text, and returns the number of bytes after that byte. If the
+ * text is too short, returns its size and subtracts its character count from *number.
+ */
 static inline __attribute__((always_inline)) size_t mr_characters_find(mr_string text, uint64_t *number, int from_end)
 {
     size_t pos = 0;
