@@ -107,7 +107,7 @@ class TcpConnection:
 
     @property
     def binding(self) -> bytes | None:
-        """The hash of the listener's certificate, which both proofs cover, or None during the TLS handshake."""
+        """The hash of the server's certificate, which ties token authentication to TLS. None until TLS is set up."""
         return UNBOUND if self._tls is None else self._tls.binding
 
     @property

@@ -254,8 +254,8 @@ def make_file(path: bytes, *, replace: bool) -> None:
     """Writes a coordinator's file with a new token of each kind.
 
     Args:
-        replace: whether to replace an existing file. Its newest join and peer tokens stay valid after the new ones,
-            because every worker and coordinator needs time to get those. The submit token is replaced at once.
+        replace: whether to replace an existing file. Its newest join and peer tokens are kept and stay valid, because
+            workers and coordinators need time to get the new ones. The submit token is replaced at once.
 
     Raises:
         OutputExistsError: the file exists, or cannot be written.
@@ -286,6 +286,7 @@ def _lines(tokens: Tokens) -> Iterator[str]:
 
 
 def _old_and_new(tokens: tuple[bytes, ...], holders: str) -> Iterator[str]:
+    """Yields token file lines: the current token, then any previous token with a comment on when to remove it."""
     for number, token in enumerate(tokens):
         if number:
             yield f"# The previous token. Remove it when all {holders} have the one above:"

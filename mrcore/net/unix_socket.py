@@ -102,6 +102,7 @@ def receive_with_descriptors(peer: socket.socket, size: int, count: int) -> tupl
 
 
 def _abstract_address(folder: bytes) -> bytes:
+    """Returns a socket name in Linux's abstract namespace, derived from the user ID and the directory's path."""
     import hashlib
 
     return b"\0mrcore-%d-%s" % (os.geteuid(), hashlib.sha256(os.path.realpath(folder)).hexdigest().encode())

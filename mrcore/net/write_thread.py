@@ -72,6 +72,7 @@ class WriteThread(Generic[W]):
             self._report()
 
     def _run(self) -> None:
+        """Runs the writer thread: writes all queued items as one batch, and posts each result to the event loop."""
         while (item := self._queue.get()) is not None:
             items = [item]
             error = None
@@ -88,6 +89,7 @@ class WriteThread(Generic[W]):
                 return
 
     def _report(self) -> None:
+        """Passes the result of the oldest unreported write to the ``done`` callback."""
         if self._results:  # else `close` has reported it
             items, error, self.took_ns = self._results.popleft()
             self._unreported -= len(items)
