@@ -28,8 +28,7 @@ static inline int is_stable(mr_normal_form form, unsigned property)
     return !(property & (0xFFu | (unsigned)MR_NORMALIZE_FAILS_CHECK << form));
 }
 
-/* Returns the size of the character at `start`, or 0 if it is invalid UTF-8. Unlike mr_utf8_size(), it accepts ASCII.
- */
+/* Returns the size of the character at `start`, or 0 for invalid UTF-8. Unlike mr_utf8_size(), it accepts ASCII. */
 static inline size_t character_size(const uint8_t *start, const uint8_t *end)
 {
     return *start < 0x80 ? 1 : mr_utf8_size(start, (size_t)(end - start));
@@ -221,8 +220,8 @@ static size_t compose(classed_point *points, size_t count)
     return (size_t)(out - points);
 }
 
-/* Normalizes the text from *cursor up to the next stable character, and advances *cursor. Returns the number of bytes
- * written, or MR_NORMALIZE_NO_ROOM. */
+/* Normalizes the text from *cursor up to the next stable character, which cannot interact with the text before it.
+ * Advances *cursor, and returns the number of bytes written, or MR_NORMALIZE_NO_ROOM. */
 static size_t normalize_segment(mr_normal_form form, const uint8_t **cursor, const uint8_t *end, uint8_t *out,
                                 size_t capacity)
 {

@@ -38,8 +38,8 @@ int mr_clone(void)
         return -errno;
     if (!tid_address)
         return -ENOSYS;
-    /* Architectures differ in which of the last two arguments is the address; the other is unused without CLONE_SETTLS.
-     */
+    /* Architectures differ in which of the last two arguments is the address. The other argument is unused without
+     * CLONE_SETTLS. */
     long pid = syscall(SYS_clone, CLONE_PARENT | CLONE_CHILD_SETTID | CLONE_CHILD_CLEARTID | SIGCHLD, 0, 0, tid_address,
                        tid_address);
     return pid < 0 ? -errno : (int)pid;
