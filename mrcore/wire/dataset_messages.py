@@ -33,7 +33,7 @@ Sources = Annotated[tuple[Address, ...], msgspec.Meta(max_length=64)]
 
 
 def owner_mark(key: bytes) -> bytes:
-    """Returns a hash of a dataset's key, by which a coordinator recognizes its own datasets. It hides the key."""
+    """Returns a hash by which a coordinator recognizes its own datasets. It does not reveal the dataset's key."""
     return hmac.digest(key, b"owner", hashlib.sha256)[:8]
 
 

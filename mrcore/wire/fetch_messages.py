@@ -328,7 +328,10 @@ class ReaderEnd:
         proofs: bool = False,
         keys: tuple[bytes, bytes | None] | None = None,
     ) -> bytes:
-        """Returns an encoded Fetch request, or with ``proofs`` a Prove request."""
+        """Returns an encoded request for a partition of the named files; :class:`Fetch` describes the arguments.
+
+        With ``proofs``, it also asks for digests that prove that the data belongs to the output that workers agreed on.
+        """
         kind = Prove if proofs else Fetch
         return self._send(kind(self._job, partition, tuple(names), offset, bytes_max, keys))
 
