@@ -279,7 +279,7 @@ class Handshake:
         raise ProtocolError(f"the peer does not speak mrcore's protocol ({received!r}): check address and port")
 
     def _hellos(self) -> tuple[bytes, bytes]:
-        """Returns the payloads of both hellos, the dialler's first."""
+        """Returns the payloads of both hello messages, with the connecting side's first."""
         own_hello = self._own_hello
         peer_hello = self._peer_hello
         return (own_hello, peer_hello) if self._own.role.dials else (peer_hello, own_hello)

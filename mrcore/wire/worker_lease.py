@@ -59,7 +59,10 @@ class WorkerLease:
         self._registered_ns = now_ns
 
     def grant(self, answer: Registered) -> list[AttemptFinished | AttemptFailed]:
-        """Starts a new generation, and returns the unacknowledged results to resend under it."""
+        """Accepts a new lease from the coordinator, and returns the unacknowledged attempt results to resend.
+
+        The results are relabelled with the generation number of the new lease.
+        """
         self.generation = answer.generation
         self._sequence = 0
         self._lease_ns = answer.lease_ns - answer.lease_ns // CLOCK_DRIFT_DIVISOR
