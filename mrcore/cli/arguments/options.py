@@ -34,7 +34,11 @@ In a SIZE, K, M, G, KiB, MiB and GiB are powers of 1024; KB, MB and GB are power
 def add_verb(
     verbs: Commands, usage: str, summary: str, examples: str, notes: str = "", *, about: str, takes_bytes: bool = True
 ) -> Parser:
-    """Adds a command that reads input files, and returns its parser. The arguments are those of ``add_command``."""
+    """Adds a command that reads input files, and returns its parser.
+
+    With ``takes_bytes``, the help says that the input need not be valid UTF-8. The other arguments are passed to
+    ``add_command``.
+    """
     inputs = INPUT_HELP if takes_bytes else INPUT_HELP.replace("need not be", "must be")
     parser = add_command(verbs, usage, summary, examples, f"{notes}\n{inputs}", about=about, is_grouped=True)
     for subject in ("output", "input", "CSV", "execution"):  # fixes their order

@@ -52,6 +52,7 @@ class _BackgroundPoller:
         threading.Thread(target=self._run, name=f"mrcore-{name}", daemon=True).start()
 
     def _run(self) -> None:
+        """Polls whenever a value is requested, at most once per interval, and stores the result in ``latest``."""
         while self.is_wanted.wait():  # set only while the coordinator responds
             try:
                 self.latest = self._find(), ""
