@@ -139,7 +139,10 @@ def for_failure(words: Sequence[str], message: str) -> str | None:
 
 
 def _find_recipes(table: Mapping[str, tuple[Recipe, ...]], name: str) -> tuple[Recipe, ...]:
-    """Returns the recipes for ``name`` from a table whose keys are space-separated names, or an empty tuple."""
+    """Returns the recipes (command templates) for ``name``, or an empty tuple.
+
+    Each key of ``table`` is a space-separated list of names.
+    """
     return next((recipes for names, recipes in table.items() if name in names.split()), ())
 
 

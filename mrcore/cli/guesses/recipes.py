@@ -91,7 +91,11 @@ def format_advice(recipes: Sequence[Recipe], words: Sequence[str]) -> str:
 
 
 def _sentence(recipe: Recipe, values: dict[str, str], words: Sequence[str]) -> str:
-    """Returns the advice for one recipe, filled in with ``values`` if they suffice, or else with example values."""
+    """Returns a sentence that suggests a command, such as ``to count rows, run: ...``.
+
+    The recipe's command template is filled in with ``values``, taken from the user's arguments ``words``. Example
+    values are used instead if a value is missing or the result is too long.
+    """
     if all(name in values for name in re.findall(r"\{(\w+)\}", recipe.command)):
         command = _with_options(recipe.command, values).format_map(values)
         if len(command) <= COMMAND_LENGTH_MAX:
@@ -152,7 +156,11 @@ def _kept_options(pairs: Sequence[tuple[str, str]]) -> dict[str, str]:
 
 
 def _values_in(words: Sequence[str]) -> dict[str, str]:
-    """Returns shell-quoted values for the recipe placeholders that the user's arguments determine unambiguously."""
+    """Extracts files, columns and conditions from the user's arguments, to fill in a suggested command.
+
+    Returns a dict from placeholder name, such as ``table`` or ``key``, to shell-quoted text. Ambiguous values are left
+    out.
+    """
     pairs = _pairs_in(words)
     non_input_flags = (*_OUTPUTS, "--seed", "--to", "--type", "--null", "--delimiter", "--agg")
     inputs = [word for previous, word in pairs if previous not in non_input_flags]
