@@ -107,6 +107,7 @@ def _worker(worker: Worker, replay: Replay) -> dict[str, Any]:
 
 
 def _attempt(attempt: Attempt, replay: Replay) -> dict[str, Any]:
+    """Returns the task, worker, duration, outcome and counters of an attempt, for ``mrcore jobs show``."""
     return {
         "task": replay.label(attempt),
         "attempt": attempt.key,
