@@ -69,7 +69,7 @@ def place_of(layout: Layout, grace: int, time: int, watermark: int) -> Place | N
 
 
 def _open_end(layout: Layout, first: int, last: int, passed: int) -> int:
-    """Returns the first window end after ``passed``, clamped from ``first`` to the end that follows ``last``."""
+    """Returns the first window end after ``passed``: at least ``first``, and at most the next end after ``last``."""
     return first if passed < first else layout.end_after(min(passed, last))
 
 

@@ -116,8 +116,8 @@ class Settings(msgspec.Struct, frozen=True):
 def _read_priority(partition: _Partition) -> tuple[bool, bool, int, int]:
     """Returns the sort key that decides which partition is read next.
 
-    Idle partitions come first, then those that are costly to leave, then the lowest watermark. The cost is not checked
-    for partitions that are still waiting, of which a backlog has thousands.
+    Idle partitions come first, then those with a scan in progress, then the one with the lowest watermark. A partition
+    that awaits its first row is not checked for a scan, because a backlog has thousands of those.
     """
     state = partition.state
     file = partition.file
@@ -425,7 +425,7 @@ class StreamWorker:
             self._bad.take_count()
 
     def handle(self, action: Action) -> Answer | None:
-        """Performs an action of the ledger, and returns the reply, if the action has one."""
+        """Performs an instruction from the coordinator's epoch ledger, and returns the reply, if it has one."""
         self._watch.switch_to(EXCHANGE if isinstance(action, Merge) else OPERATOR)
         self._silent_files = {}
         match action:
@@ -485,7 +485,7 @@ class StreamWorker:
         return Sealed(self._settings.number, writing.epoch, tuple(writing.runs))
 
     def _set_floor(self, watermark: int) -> None:
-        """Sets the watermark up to which operators have closed as a lower bound for all partitions' watermarks."""
+        """Sets a lower bound for all partitions' watermarks: the time up to which windows have already closed."""
         for shared in self._shared_times.values():
             shared.closed = watermark
 
@@ -713,7 +713,10 @@ class StreamWorker:
         return self._close_next()
 
     def _close_next(self) -> ExchangeWritten | Staged:
-        """Closes operators in order until one needs an exchange or all have emitted. Returns the reply to send."""
+        """Ends the epoch for each remaining stateful operator in turn, and returns the reply for the coordinator.
+
+        It returns early if an operator's records must first be shuffled between workers.
+        """
         action = self._closing
         while self._unclosed:
             self._watch.switch_to(OPERATOR)
@@ -732,7 +735,7 @@ class StreamWorker:
         return Staged(self._settings.number, action.epoch, tuple(self._outputs), *counters_and_findings)
 
     def _emit(self, part: int, closed: Sequence[Sequence[Iterable[Any]]]) -> None:
-        """Emits one part's rows of the operator being closed, from the records of all workers."""
+        """Emits the rows of key group ``part`` for the operator being closed, from the records of all workers."""
         name = self._unclosed[0]
         # A keyed operator does its work while it emits. An aggregate is done by now, so its time counts for the sink.
         self._watch.switch_to(OPERATOR if isinstance(self._program.named[name], Keyed) else SINK)
