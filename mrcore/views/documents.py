@@ -214,5 +214,5 @@ class Watched(Generic[T]):
 
 
 def live_folder(view: bytes, link: Link) -> bytes:
-    """Returns the path of the live part of a view."""
+    """Returns the directory of a view's live part: the files that its stream writes."""
     return os.path.join(view, os.fsencode(link.folder))

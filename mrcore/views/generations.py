@@ -114,7 +114,10 @@ class Generations:
         self.live = replace(self.live, epoch=max(epoch, self.live.epoch), watermark=max(watermark, self.live.watermark))
 
     def cut(self, epoch: int, watermark: int) -> None:
-        """Durably starts a new generation after ``epoch``, which must already be synced in the journal."""
+        """Durably records a boundary after ``epoch`` that no file may span, so a batch job can replace earlier files.
+
+        The epoch must already be synced in the journal.
+        """
         self._drop_obsolete_generations()
         with directory_mutex(self.folder):
             notes = self.notes
@@ -155,7 +158,7 @@ class Generations:
         return 0 if current.cut is None else current.cut.epoch
 
     def _drop_obsolete_generations(self) -> None:
-        """Drops the generations that a batch part has replaced, or that no batch job has claimed in time."""
+        """Drops the files of epochs that a batch job's result has replaced, or that no batch job claimed in time."""
         notes = self.notes
         served = self._served()
         if served is not None and served > notes.since:
@@ -184,7 +187,10 @@ class Generations:
         self.live = replace(self.live, since=notes.since, parts=parts)
 
     def _merge(self, parts: Iterable[Part]) -> None:
-        """Sets the file list to ``parts``, merging small or similarly sized neighbours within each generation."""
+        """Sets the file list to ``parts``, merging small or similarly sized neighbours.
+
+        Files are never merged across a cut, an epoch up to which a batch job may replace them.
+        """
         cuts = self.notes.cuts
         groups = list[list[Part]]()
         for part in parts:

@@ -45,7 +45,7 @@ class Keys(Protocol):
         """Returns a range bound above all smaller keys and at most ``key``, which may be only leading columns."""
 
     def prefix(self, key: Any) -> bytes:
-        """Returns the encoded prefix of all keys with these leading columns. A final text value is itself a prefix."""
+        """Returns the encoded prefix of all keys with these leading columns. If the last is text, it may be partial."""
 
 
 def keys_of(form: Form) -> Keys:
@@ -174,6 +174,7 @@ class RowKeys:
         return _encoded(values, key) if len(values) == len(self._names) else _encode_prefix(values, key)
 
     def prefix(self, key: Any) -> bytes:
+        """Returns the encoded prefix of all keys with these leading columns. If the last is text, it may be partial."""
         values = self._values(key)
         is_open = 0 < len(values) < len(self._names) and type(values[-1]) in (str, bytes)
         return self.bound(key)[: -1 if is_open else None]
