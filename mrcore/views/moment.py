@@ -133,7 +133,7 @@ class Moment:
         return list(itertools.islice(self.elements(start, stop), checked_row_count("limit", limit, SCAN_MAX)))
 
     def elements(self, start: Any = None, stop: Any = None) -> Iterator[Any]:
-        """Yields the same elements as :meth:`scan`, without a limit."""
+        """Yields the rows or (key, value) pairs with keys in ``[start, stop)``, in key order, without a limit."""
         bound = self.version.keys.bound
         between = self.between(b"" if start is None else bound(start), None if stop is None else bound(stop))
         return (element for _, element in between)
@@ -191,10 +191,11 @@ class Moment:
         return [self.element_of(key) for key, _ in best[:count]]
 
     def _top_by_ranking(self, by: str, count: int) -> Scored | None:
-        """Returns the top keys from the cached batch ranking and the live part; None if that is inexact or slower.
+        """Returns the top keys without a full scan, or None if this shortcut would be inexact or slower.
 
-        A key that is absent from the live part keeps its batch value. If it is not in the cached ranking, it ranks
-        after the last cached key. The result is therefore exact if its own last key ranks no lower than that.
+        The candidates are the cached top keys of the batch job's file, and all keys that the stream has changed since.
+        Any other key still ranks after the last cached key. The result is therefore exact if its own last key ranks no
+        lower than that.
         """
         batch = self.version.batch
         rankings = self.version.rankings

@@ -115,7 +115,7 @@ class ServedView:
         return self.now().scan(start, stop, limit)
 
     def elements(self, start: Any = None, stop: Any = None) -> Iterator[Any]:
-        """Yields the elements of :meth:`scan`, without a limit."""
+        """Yields the rows or (key, value) pairs with keys in ``[start, stop)``, in key order, without a limit."""
         return self.now().elements(start, stop)
 
     def prefix(self, beginning: Any, limit: int = 1000) -> list[Any]:
@@ -195,7 +195,7 @@ class ServedView:
         )
 
     def _parts_after_cut(self, current: Current, live: Live | None) -> list[Part]:
-        """Returns the live files that hold exactly the epochs that the batch part does not cover."""
+        """Returns the stream's files that hold exactly the epochs that the batch job's result does not cover."""
         if current.stream is None:
             return []
         cut = 0 if current.cut is None else current.cut.epoch

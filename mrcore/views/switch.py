@@ -144,7 +144,7 @@ class NewVersion:
         return current
 
     def _acquire_update_locks(self) -> contextlib.ExitStack:
-        """Locks the live part, if any, and then the view's directory. Returns a context that releases both locks."""
+        """Locks the stream's view files, if any, then the view's directory. Returns a context that releases both."""
         with contextlib.ExitStack() as locks:
             if self._stream is not None:
                 locks.enter_context(directory_mutex(self._stream.folder))
@@ -210,7 +210,7 @@ def read_current(folder: bytes) -> Current | None:
 
 
 def notes_of(folder: bytes, stream: str) -> StreamNotes:
-    """Returns the ``STREAM`` metadata of a live part, which must belong to the stream with the given ID.
+    """Returns the ``STREAM`` metadata of a live part (a stream's view files), after checking the stream's ID.
 
     Raises:
         UsageError: the live part no longer exists, or belongs to another stream.
@@ -224,14 +224,14 @@ def notes_of(folder: bytes, stream: str) -> StreamNotes:
 
 
 def is_replaced(notes: StreamNotes, current: Current) -> bool:
-    """Whether the current version supersedes a stream whose live part is inside the view's directory."""
+    """Whether the view's current version supersedes a stream that writes into the view's directory."""
     return current.rank >= notes.rank and (current.stream is None or current.stream.id != notes.id)
 
 
 def place_for(view: bytes, stream: str) -> tuple[bytes, int]:
-    """Returns the path and the rank of a stream's live part inside a view's directory.
+    """Returns the subdirectory of a view to which a stream writes, and the stream's rank.
 
-    A new stream gets a rank above all existing ranks. The caller must hold the view's update lock.
+    Ranks number the streams in the order in which they started. The caller must hold the view's update lock.
     """
     current = read_current(view)
     with writing(view):
@@ -242,7 +242,7 @@ def place_for(view: bytes, stream: str) -> tuple[bytes, int]:
 
 
 def take_over(folder: bytes, notes: StreamNotes) -> None:
-    """Publishes a version with only a stream's live part, unless the view already has this or a later stream."""
+    """Publishes a version with only this stream's files, unless the view already has this or a later stream."""
     view = os.fsencode(notes.view)
     with directory_mutex(view):
         previous = read_current(view)
@@ -253,7 +253,7 @@ def take_over(folder: bytes, notes: StreamNotes) -> None:
 
 
 def sweep(view: bytes, current: Current) -> None:
-    """Removes the batch files and live parts that the current version has made obsolete.
+    """Removes the batch files and stream directories that the view's current version has made obsolete.
 
     The caller must hold the view's update lock. Readers that have already mapped the files can continue.
     """
@@ -276,5 +276,5 @@ def _make_current(view: bytes, current: Current) -> None:
 
 
 def _link_to(folder: bytes, notes: StreamNotes) -> Link:
-    """Returns the reference to a stream for ``CURRENT``. A live part inside the view gets a relative path."""
+    """Returns the reference to a stream for ``CURRENT``. The path is relative if ``folder`` is inside the view."""
     return Link(notes.id, os.fsdecode(os.path.basename(folder) if notes.rank else folder), notes.state)
