@@ -239,7 +239,11 @@ class ChordNode:
             self._questions.actions.append(Send(Notice(self.me, self.successors[0], 0)))
 
     def _rectify(self, sender: Member) -> None:
-        """Adopts the sender of a notice as the predecessor if it is closer, or if the current predecessor is dead."""
+        """Handles a notice in which ``sender`` claims to be this node's predecessor.
+
+        The sender is adopted at once if it is closer than the current predecessor. Otherwise the current one is pinged,
+        and replaced if it is dead.
+        """
         assert self.predecessor is not None
         if between(self.predecessor.id, sender.id, self.me.id):
             self.predecessor = sender

@@ -116,7 +116,7 @@ class JobHere:
         self._keys.update((job_key.job, job_key.key) for job_key in keys)
 
     def add_inputs(self, attempt: AttemptId, inputs: Sequence[InputFile]) -> None:
-        """Fetches the announced outputs that an attempt needs, or queues them until its context has arrived."""
+        """Fetches the announced outputs that an attempt needs, or queues them until its spec can be decoded."""
         waiting = self._waiting.get(attempt)
         if waiting is not None and waiting.early_inputs is not None:
             waiting.early_inputs += inputs
@@ -142,12 +142,15 @@ class JobHere:
         self._begin_if_ready(attempt)
 
     def seek(self, locations: Locations) -> None:
-        """Looks up the outputs that attempts wait for in the ring, while the coordinator is unreachable."""
+        """Asks the hash ring where the waiting attempts' inputs are. Used while the coordinator is unreachable."""
         for (step, stage), tasks in missing_in(self._waiting.values()).items():
             locations.find(step, stage, tasks, self._add_found)
 
     def _add_found(self, inputs: Sequence[InputFile]) -> None:
-        """Offers locations from the ring to the waiting attempts, except verified ones, which cannot trust a hint."""
+        """Passes input locations found in the hash ring to the waiting attempts.
+
+        Attempts that verify their inputs by digest are skipped, because they cannot trust what the ring reports.
+        """
         for attempt in [name for name, waiting in self._waiting.items() if not waiting.start.has_digests]:
             self.add_inputs(attempt, inputs)
 
@@ -220,7 +223,10 @@ class JobHere:
             self._fail_waiting(attempt, MrcoreError(f"{type(failure).__name__}: {failure}"))
 
     def _on_context_downloaded(self, attempt: AttemptId) -> None:
-        """Decodes an attempt's spec with its step's context, and requests every input that is not local."""
+        """Decodes an attempt's spec, and requests every input that is not local.
+
+        Called once the context has arrived: the blob with the file lists and values that all tasks of a step share.
+        """
         waiting = self._waiting[attempt]
         context = self._place.contexts.get(waiting.task.context[0])
         self._contexts[attempt] = context
@@ -262,7 +268,10 @@ class JobHere:
             self._place.parts.seek(remote_references, finish_context)
 
     def _on_sources_downloaded(self, attempt: AttemptId, blob: str, error: MrcoreError | None) -> None:
-        """Loads the job's message sources from their memory-only blob, or fails the attempt if that is lost."""
+        """Stores the downloaded settings of the job's message sources as an environment variable for its processes.
+
+        Their blob is kept only in memory. If it was lost, the attempt fails.
+        """
         if data := self._place.blobs.unwritten(blob):
             self._sources = {SOURCES_VARIABLE: os.fsdecode(data_of_unwritten(data))}
             self._sources_blob = blob
@@ -282,7 +291,10 @@ class JobHere:
     # ---- outputs of other workers -----------------------------------------------------------------
 
     def _find_local_output(self, output: AttemptId, portion: Portion) -> tuple[AttemptId, bytes] | None:
-        """Returns the attempt and path of a local output or slice, or None. Any attempt of the task may match."""
+        """Returns the attempt ID and the path of a task output that is on this worker, or None.
+
+        The file is either the whole output, or the wanted portion, fetched earlier from any attempt of the same task.
+        """
         path = self._file(str(output).encode())
         if os.path.lexists(path):
             return output, path
@@ -429,7 +441,11 @@ class JobHere:
         self._report(wire.AttemptFailed(attempt, 1, failure, class_name(error), text, is_local_fault=is_local))
 
     def _report(self, message: wire.FromWorker) -> None:
-        """Forwards a message to the coordinator. If an attempt has ended, adds its timings and deletes its slices."""
+        """Forwards a message to the coordinator.
+
+        If it reports the end of an attempt, first adds the input timings, and deletes the fetched map outputs that no
+        other attempt uses.
+        """
         if isinstance(message, wire.AttemptFinished | wire.AttemptFailed):
             if (times := self._times.pop(message.attempt, None)) is not None:
                 message = times.added_to(message)
@@ -441,7 +457,7 @@ class JobHere:
         self._send_to_coordinator(message)
 
     def _remove_slices(self, keys: Sequence[InputKey]) -> None:
-        """Deletes fetched slices, and lets their fetchers download them again if needed."""
+        """Deletes the fetched portions of other workers' outputs. They can be fetched again if needed."""
         removed = [self._fetched.pop(key) for key in keys if key in self._fetched]
         for _, fetched in removed:
             remove_counted(fetched.path, self._place.disk)
