@@ -198,7 +198,10 @@ class ValueNode(ChordNode):
     # ---- keeping values where they belong --------------------------------------------------------------------------
 
     def _rewrite_pending_values(self) -> None:
-        """Rewrites a batch of queued values. A change of neighbours queues all values, as their replicas may move."""
+        """Writes up to ``CHECKS`` queued values to their current replicas.
+
+        When this node's neighbours change, all its values are queued, because they may now belong on other hosts.
+        """
         if self._neighbours != (neighbours := (self.predecessor, self.successors)):
             self._neighbours = neighbours
             self._unchecked = dict.fromkeys(self.values)
@@ -208,7 +211,10 @@ class ValueNode(ChordNode):
                 self._write(place, state, partial(self._finish_rewrite, place, self._versions[place]))
 
     def _finish_rewrite(self, place: int, version: int, holders: _ReplicaRequest) -> None:
-        """Drops a rewritten value if enough other members hold it, or requeues it if that is not yet certain.
+        """Decides what to do with this node's copy of a value after it was written to its replicas.
+
+        If too few replicas replied, the write is queued again. Otherwise the copy is dropped, unless this node is one
+        of the replicas.
 
         A value that was stored here again during the rewrite is kept, because its sender may rely on this node and drop
         its own copy.

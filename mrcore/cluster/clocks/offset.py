@@ -30,7 +30,11 @@ class ClockOffset:
         self._since_ms = 0
 
     def hear(self, stamp: int, ahead_ms: int) -> None:
-        """Records a timestamp that just arrived, whose physical time is ``ahead_ms`` ahead of the local time."""
+        """Updates the estimated clock offset from a timestamp that is ``ahead_ms`` ahead of the local time.
+
+        A timestamp is ignored if its time may come from a third clock: its counter is not 0, and it is not too far
+        ahead.
+        """
         if stamp & ((1 << COUNTER_BITS) - 1) and ahead_ms <= AHEAD_MAX_MS:
             return
         now_ms = (stamp >> COUNTER_BITS) - ahead_ms

@@ -116,7 +116,11 @@ class Causal(Lattice):
         return state
 
     def _is_stale(self, other: Self) -> bool:
-        """Returns whether ``other`` predates a prune and has an entry of a pruned replica that this state lacks."""
+        """Returns whether ``other`` is too old to be merged.
+
+        That is the case if it has an entry that this state lacks, from a departed replica whose history this state has
+        pruned (forgotten), and ``other`` has not pruned as far.
+        """
         pruned_below = self.context.pruned_below
         return other.context.pruned_below < pruned_below and any(
             dot[0].incarnation < pruned_below and dot not in self._live for dot in other._live

@@ -49,7 +49,7 @@ class DotContext:
         return len(self.counts) + len(self.cloud)
 
     def next_dot(self, replica: Replica) -> Dot:
-        """Returns the dot for a replica's next update. This context must contain all of the replica's earlier dots.
+        """Returns the dot (update ID) for a replica's next update. All its earlier dots must be in this context.
 
         Raises:
             ValueError: the replica needs a new incarnation. It was pruned, or it restarted without its state and other
@@ -64,7 +64,10 @@ class DotContext:
         return replica, number
 
     def add(self, dot: Dot) -> None:
-        """Marks a dot as seen."""
+        """Marks a dot, the (replica, sequence number) ID of an update, as seen.
+
+        A dot that follows a gap is kept in ``cloud`` until the gap is filled.
+        """
         if dot in self:
             return
         replica, number = dot
@@ -77,7 +80,7 @@ class DotContext:
         self.counts[replica] = number
 
     def join(self, other: DotContext) -> None:
-        """Marks all dots of the other context as seen."""
+        """Marks all dots (update IDs) of the other context as seen."""
         if other.pruned_below > self.pruned_below:
             self.prune(other.pruned_below)
         has_advanced = False
@@ -94,14 +97,14 @@ class DotContext:
             self.add(dot)
 
     def among(self, dots: Mapping[Dot, object]) -> list[Dot]:
-        """Returns the keys of ``dots`` that are in this context, iterating over the smaller of the two if possible."""
+        """Returns the update IDs in ``dots`` that this context has seen. Iterates over the smaller side if it can."""
         if self.pruned_below or sum(self.counts.values()) + len(self.cloud) > len(dots):
             return [dot for dot in dots if dot in self]
         vector = [(replica, number) for replica, count in self.counts.items() for number in range(1, count + 1)]
         return [dot for dot in (*vector, *self.cloud) if dot in dots]
 
     def prune(self, incarnation: int) -> None:
-        """Forgets the replicas with a smaller incarnation: all their dots count as seen from now on."""
+        """Forgets the replicas with a smaller incarnation: all their updates count as seen from now on."""
         self.pruned_below = max(self.pruned_below, incarnation)
         self.counts = {replica: count for replica, count in self.counts.items() if replica[0] >= self.pruned_below}
         self.cloud = {dot: None for dot in self.cloud if dot[0].incarnation >= self.pruned_below}
