@@ -280,7 +280,7 @@ class Membership:
     # Pings
 
     def _ping_next(self) -> None:
-        """Pings the neighbour and a random member in alternating periods.
+        """Pings this member's neighbour (the next in a shared order) and a random member, in alternating periods.
 
         SWIM only pings random members, so a dead member is pinged after one period on average, but sometimes only after
         five. With neighbours, every member is pinged at least every second period.
@@ -387,6 +387,7 @@ class Membership:
         self._ask_for_page(targets[0], targets[0].address)
 
     def _ask_for_page(self, member: Member | None, address: str) -> None:
+        """Requests the next page of another member's table of members."""
         self._pull = (self._number + 1) & NUMBER_MAX
         self._number = self._pull
         self._send_to(address, Kind.PULL, member, self._pull, self._cursor)

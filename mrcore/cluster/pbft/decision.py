@@ -101,5 +101,8 @@ def _choose_digest(sequence: int, votes: Sequence[_Votes], config: PbftConfig) -
 
 
 def _is_compatible(prepared: tuple[bytes, int] | None, digest: bytes, view: int) -> bool:
-    """Returns whether a replica has prepared nothing that conflicts with ``digest`` in ``view`` (condition A1)."""
+    """Returns whether a replica's prepared (digest, view) allows choosing ``digest`` from ``view`` in a view change.
+
+    This is condition A1 of PBFT: the replica prepared nothing, or a batch in an earlier view, or this very batch.
+    """
     return prepared is None or prepared[1] < view or prepared == (digest, view)

@@ -63,9 +63,10 @@ class Exchange:
         replica.advance_all()
 
     def fetch(self, digest: bytes, sequence: int = 0) -> None:
-        """Requests the data with a digest: a batch from f + 1 replicas, or a state piece (``sequence`` 0) from one.
+        """Requests the data that has the given digest from other replicas.
 
-        Each retry goes to the next replicas in round-robin order.
+        A batch is requested from f + 1 replicas. If ``sequence`` is 0, the data is a chunk of a checkpoint, and is
+        requested from one. Each retry goes to the next replicas in round-robin order.
         """
         if digest in self._wanted:
             return
@@ -83,7 +84,7 @@ class Exchange:
             del self._asked[next(iter(self._asked))]
 
     def take(self, message: Message) -> None:
-        """Stores a fetched batch or state piece, ignoring data that was not requested."""
+        """Stores a fetched batch or chunk of a checkpoint, ignoring data that was not requested."""
         sequence = self._wanted.pop(message.digest, None)
         self._asked.pop(message.digest, None)
         if sequence is None:
@@ -98,7 +99,7 @@ class Exchange:
             self._ask_for_pieces()
 
     def _start_state_transfer(self) -> None:
-        """Starts fetching the latest certified checkpoint, if one is ahead of this stalled replica."""
+        """Starts fetching the latest checkpoint that f + 1 replicas hold, if it is ahead of this stalled replica."""
         if self._transfer is not None and self._transfer.is_moving():
             return  # a later checkpoint may exist, but always restarting would never finish a transfer
         replica = self._replica
@@ -111,7 +112,7 @@ class Exchange:
             self._transfer = Transfer(sequence, root, replica.execution.states)
 
     def _ask_for_pieces(self) -> None:
-        """Requests the missing pieces of the state transfer, and restores the state once it is complete."""
+        """Requests the missing chunks of the checkpoint being fetched, and restores it once it is complete."""
         transfer = self._transfer
         execution = self._replica.execution
         if transfer is None:
@@ -129,7 +130,7 @@ class Exchange:
     # ---- what others lack ----------------------------------------------------------------------------
 
     def serve(self, message: Message) -> None:
-        """Replies to a FETCH with the requested state piece or batch, if this replica has it."""
+        """Replies to a FETCH with the requested batch or chunk of a checkpoint, if this replica has it."""
         replica = self._replica
         body = replica.execution.states.lend(message.digest, message.sender)
         if body is None:
