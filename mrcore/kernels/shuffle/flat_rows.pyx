@@ -173,7 +173,10 @@ cdef class PairPacker(Sink):
             self.is_pair = packer.layout.role != "sorted"
 
     cdef int take(self, object element) except -1:
-        """Adds a ``(key, value)`` pair as a flat row if it fits the layout, and otherwise encodes it with the codec."""
+        """Adds a ``(key, value)`` pair to the shuffle.
+
+        A row that matches the column types is packed in the native row format. Any other value is encoded by the codec.
+        """
         cdef bytes key
         key, value = element
         row = value[1] if self.is_pair else value
@@ -231,7 +234,7 @@ cdef void clear(Columns columns, size_t rows) noexcept:
 
 
 def tagged_blocks(BucketReader reader not None, layouts):
-    """Yields blocks of sorted records, with each flat row re-encoded in the format that the Python fallback reads."""
+    """Yields blocks of sorted records, with each natively packed row re-encoded for the Python fallback to read."""
     cdef _c.mr_bucket_sorter *sorter = reader.sorter
     cdef Scratch block = Scratch()
     cdef Scratch key = Scratch()
@@ -578,7 +581,7 @@ cdef class ShuffledRows:
         return 0
 
     cdef int buffer_right_row(self, size_t index) except -1:
-        """Copies a right row from the current load to ``right_buffer``, and spills that if it grows too large.
+        """Copies the right row at sort entry ``index`` to ``right_buffer``, and spills that if it grows too large.
 
         Semi and anti joins copy nothing, because they only need to know that a right row exists.
         """

@@ -98,7 +98,10 @@ cdef inline int compare_bytes(const uint8_t *a, size_t a_size, const uint8_t *b,
 
 
 cdef inline int compare(LineKeys keys, const Line *a, const Line *b) noexcept:
-    """Compares two lines by key, then by their bytes if the order has a last resort. Returns a sign like memcmp."""
+    """Compares two lines by key, and returns a sign like memcmp.
+
+    If the order has GNU sort's last-resort comparison, lines with equal keys are compared byte by byte.
+    """
     cdef int sign = compare_bytes(a.key, a.key_size, b.key, b.key_size) if keys.order.field_count else 0
     if sign or not keys.has_last_resort:
         return sign
