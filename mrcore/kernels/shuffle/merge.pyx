@@ -181,7 +181,7 @@ def decode(const uint8_t[::1] block not None):
 
 
 def first_key(const uint8_t[::1] block not None):
-    """Returns the key of the first record of a block, which is of kind ``bytes`` or ``states``.
+    """Returns the key of the first record of a block, which is of kind ``values`` or ``states``.
 
     Raises:
         CorruptionError: the block is empty, or its first record does not parse.
@@ -259,9 +259,11 @@ cdef inline bint is_before(const uint8_t *key, size_t size, const uint8_t *bound
 
 
 def chunks_in_range(const uint8_t[::1] block not None, bytes start not None, bytes stop):
-    """Returns a block of buckets (``csrc/shuffle/mr_buckets.h``) with only the records in ``[start, stop)``.
+    """Returns a copy of a shuffle block with only the records whose keys are in ``[start, stop)``.
 
-    Chunks keep their lower bounds, and chunks that become empty are dropped. A ``stop`` of None means no upper bound.
+    The block consists of chunks: groups of unsorted records, each with a lower bound on its keys
+    (``csrc/shuffle/mr_buckets.h``). Chunks keep their lower bounds, and chunks that become empty are dropped. A
+    ``stop`` of None means no upper bound.
 
     Raises:
         CorruptionError: the block does not parse.
@@ -324,7 +326,7 @@ def chunks_in_range(const uint8_t[::1] block not None, bytes start not None, byt
 
 
 def prefix_keys(const uint8_t[::1] block not None, bytes prefix not None):
-    """Returns a copy of a block of ``bytes`` or ``states`` records with ``prefix`` prepended to every key.
+    """Returns a copy of a block of ``values`` or ``states`` records with ``prefix`` prepended to every key.
 
     Raises:
         CorruptionError: the block does not parse.

@@ -198,7 +198,9 @@ cdef class SortBuffer:
             _c.mr_radix_index(&self.radix)
 
     def feed(self, const uint8_t[::1] data, size_t start, size_t stop, bint final):
-        """Adds the tokens of ``data[start:stop]``, as :meth:`mrcore.kernels.shuffle.combiner.CountTable.feed` does.
+        """Adds the tokens that end in ``data[start:stop]``, and returns the offset to continue from.
+
+        With ``final``, a token that reaches ``stop`` is added too.
 
         It stops early if the buffer is :attr:`full`, or at a long token that a ``CountTable`` must count instead.
         :attr:`long_size` is the length of that token, or 0 if there is none. With the tokenizer ``lines``, the caller

@@ -64,7 +64,7 @@ cdef class DenseTable:
         return self.table.first, self.table.range
 
     def add(self, Columns columns not None):
-        """Adds all rows of a batch and returns True, or none of them (for example if a key is out of range)."""
+        """Adds a whole batch and returns True, or adds nothing and returns False, as for a key out of range."""
         if self.table.by >= columns.count or _c.mr_type_is_text(columns.column[self.table.by].type):
             raise ValueError(
                 f"column {self.table.by} of {columns.types} cannot be the key of a dense table: it is missing or "
@@ -150,7 +150,7 @@ cdef class RecentPanes:
         self.selection = Pages(_c.MR_BATCH * sizeof(uint32_t))
 
     def choose(self, DenseTable newer, DenseTable older, int64_t begin, int64_t border, int64_t end, late):
-        """Sets the two panes that :meth:`take` adds rows to.
+        """Sets the two panes (consecutive time slices of windows) that :meth:`take` adds rows to.
 
         Args:
             newer, older: the dense table of each pane, or None if it has none.
@@ -165,7 +165,7 @@ cdef class RecentPanes:
         self.near.late[0], self.near.late[1] = late
 
     def take(self, Columns columns not None):
-        """Advances the clock over a batch, and adds the rows to the tables of their panes.
+        """Advances the watermark over a batch, and adds the rows to the tables of their panes (time slices).
 
         Returns:
             An empty tuple if the rows were added. If they did not fit, ``(pane start, rows)`` pairs with all of the
