@@ -309,8 +309,9 @@ cdef class EventWriter:
         self.value = Scratch()
 
     def add(self, Columns batch not None, uint64_t position, RecordBuffer rows not None, RecordBuffer checks not None):
-        """Adds an event for each row of a batch to ``rows``, and its match check to ``checks``.
+        """Encodes each row of a batch as an event, a record that sorts by time, and adds it to ``rows``.
 
+        If a join must check later whether the row has found a match, an event for that check is added to ``checks``.
         The buffers are separate so that each stays nearly sorted.
 
         Args:
