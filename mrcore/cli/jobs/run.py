@@ -404,7 +404,7 @@ def _module_of(arguments: argparse.Namespace, *, wants_class: bool = False) -> t
         raise UsageError(f"not a Python file: {shown(path)}: {remedy}")
     source = read_source(os.fsencode(path))  # read only once, because it may be a pipe
     may_be_foreign = wants_class and re.search(rb"(?m)^class\b[^:]*\bMapReduce\b[^:]*\):", source) is None
-    # It has no job, and importing it might block on terminal input.
+    # A file without a class has no default job. Check it before the import, which might block on terminal input.
     if may_be_foreign and not name and b"class " not in source:
         _refuse_foreign(source, path)
     try:
@@ -468,7 +468,9 @@ def _load(path: str, source: bytes, arguments: list[str], *, has_name: bool) -> 
 def _find_definition(
     module: ModuleType, name: str, path: str, is_default: Callable[[object], bool]
 ) -> Callable[..., Any]:
-    """Returns the class or function ``name`` of a job module or, without a name, its only default job.
+    """Returns the class or function ``name`` of a job module.
+
+    Without a name, returns the default job: the only definition in the module that satisfies ``is_default``.
 
     Raises:
         UsageError: there is no such definition, or there is not exactly one default job.
