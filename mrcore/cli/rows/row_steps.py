@@ -241,7 +241,7 @@ def _sorted(rows: Rows, order: Mapping[str, bool]) -> Rows:
 def _sorted_sample(rows: Rows, arguments: argparse.Namespace, order: Mapping[str, bool]) -> Rows:
     """Returns the ``--sample`` of the rows, sorted by ``order``. For a count N, it has the rows of ``sample(n=N)``.
 
-    A uniform sample that keeps the order commutes with a stable sort, so only the sample is sorted.
+    Sampling first and sorting afterwards is equivalent to the reverse, and has fewer rows to sort.
     """
     from mrcore.dataflow.methods.row_methods import column, new_name, with_known_columns
 

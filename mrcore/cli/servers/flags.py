@@ -48,7 +48,10 @@ _READER_REWRITES = {
 
 
 def as_flags(text: str, *, of_inputs: bool = True) -> str:
-    """Returns a message with writers' Python arguments replaced by flags; with ``of_inputs``, also readers'."""
+    """Replaces Python arguments in a message with command-line flags: ``create=True`` becomes ``--create``.
+
+    The arguments of readers, such as ``follow=True``, are replaced only with ``of_inputs``.
+    """
     for pattern, flag in (_WRITER_REWRITES | _READER_REWRITES if of_inputs else _WRITER_REWRITES).items():
         text = re.sub(pattern, flag, text)  # type: ignore[call-overload]
     return text
