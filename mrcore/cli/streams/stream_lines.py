@@ -161,7 +161,7 @@ def describe(stream: StoredStream) -> dict[str, Any]:
 
 
 def _snapshot(snapshot: Snapshot) -> dict[str, Any]:
-    """Describes a checkpoint: its position in the stream and its number of run files."""
+    """Describes a checkpoint: its position in the stream, and how many files (sorted runs) hold its state."""
     return _cut(snapshot) | {"runs": len({run.file for run in snapshot.runs})}
 
 
