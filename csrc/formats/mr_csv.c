@@ -40,8 +40,8 @@ static void set_fault(mr_csv *csv, mr_csv_fault fault, size_t offset)
     csv->fault_column = MR_CSV_ROW;
 }
 
-/* Returns the mask of a lane's separators that are outside quotes. If a quote is misplaced, records the error and
- * returns only the separators before it. */
+/* Given bit masks of 64 bytes of text, returns the mask of the separators (delimiters and line ends) that are outside
+ * quotes. If a quote is misplaced, records the error and returns only the separators before it. */
 static uint64_t check_quotes(mr_csv *csv, uint64_t separators, uint64_t quotes, const uint8_t *text, size_t lane_start,
                              size_t len)
 {
@@ -67,7 +67,7 @@ static uint64_t check_quotes(mr_csv *csv, uint64_t separators, uint64_t quotes, 
     return separators & (first_error - 1);
 }
 
-/* Returns whether quoting is enabled and the first `lanes` lanes of csv->masks contain a quote. */
+/* Returns whether quoting is enabled and csv->masks shows a quote in the first `lanes` blocks of 64 bytes. */
 static int has_quote(const mr_csv *csv, size_t lanes)
 {
     uint64_t quotes = 0;
@@ -76,7 +76,8 @@ static int has_quote(const mr_csv *csv, size_t lanes)
     return csv->quotes && quotes;
 }
 
-/* Appends the separators of the lanes in csv->masks to csv->ends, stopping at the first error. */
+/* Converts csv->masks, the bit masks of `lanes` blocks of 64 bytes, to the offsets of the unquoted delimiters and line
+ * ends. Appends them to csv->ends, stopping at the first error. */
 static void add_lanes(mr_csv *csv, size_t lanes, const uint8_t *text, size_t len)
 {
     uint64_t *masks = csv->masks;
@@ -138,8 +139,8 @@ static size_t count_delimiters(const mr_csv *csv, const input_text *text, size_t
 
 /* Checks for a stray quote in TSV that would merge two rows.
  *
- * Returns NOT_QUOTED if, with quotes taken literally, the line at `row_start` and the next line are both complete rows;
- * UNDECIDED if more text is needed; and 0 otherwise.
+ * The quote is stray if, with quotes taken literally, the line at `row_start` and the next line are both complete rows.
+ * Returns NOT_QUOTED if it is stray, 0 if it is not, and UNDECIDED if more text is needed.
  */
 static size_t check_stray_quote(const mr_csv *csv, const input_text *text, size_t row_start)
 {
@@ -229,8 +230,9 @@ static size_t find_fields(mr_csv *csv, const input_text *text, size_t row_start,
     return end;
 }
 
-/* Like find_fields(), for a line that starts with the comment byte. A comment counts as a single field, and quotes in
- * it are ignored. With dialect.keeps_rows, a line that has all fields is parsed as a row. */
+/* Writes the field ends of a line that starts with the comment byte to csv->ends, and stores their count in *fields. A
+ * comment counts as a single field, and quotes in it are ignored. With dialect.keeps_rows, a line that has all fields
+ * is parsed as a row. Returns the offset of the line end, or UNDECIDED or FAULTY. */
 static size_t find_comment(mr_csv *csv, const input_text *text, size_t row_start, size_t *fields)
 {
     size_t delimiters, line_end = count_delimiters(csv, text, row_start, &delimiters);
@@ -608,8 +610,8 @@ static inline __attribute__((always_inline)) size_t read_typed(mr_csv *csv, cons
     return rows->rows;
 }
 
-/* Parses a non-text column with the loop for its type. Returns the first row with an invalid value, or the row count.
- */
+/* Parses a non-text column with a loop specialized for its type. Returns the first row with an invalid value, or the
+ * row count. */
 static size_t read_numbers(mr_csv *csv, const row_list *rows, uint32_t column)
 {
     int is_last = csv->field[column] + 1 == csv->fields;
@@ -818,8 +820,8 @@ static line_kind classify_line(mr_csv *csv, const uint8_t *text, int is_first)
     return fault ? NEXT_BATCH : ROW;
 }
 
-/* Returns whether a line with the right field count and a suspect first byte needs classify_line(). The size tests
- * match a header (plus byte order mark and CR) and a row of empty quoted fields. */
+/* Returns whether a line that has the right field count may still be a comment, a header or an empty row. The first
+ * size test matches a header (plus byte order mark and CR), and the second a row of empty quoted fields. */
 static inline int may_be_special(const mr_csv *csv, const uint8_t *line, size_t size)
 {
     return size - csv->dialect.header.size <= 4 || size <= 3 * (size_t)csv->fields || csv->is_suspect[*line] > 1;

@@ -5,7 +5,8 @@
 #define INLINE static inline __attribute__((always_inline))
 #define GROUP 8 /* offsets written per loop iteration */
 
-/* Converts separator masks to offsets: the portable implementation of mr_csv_ends_fn. */
+/* Converts bit masks of delimiters and line ends to byte offsets. Appends each offset to `ends`, and the index in
+ * `ends` of each line end to `lines`. `counts` holds the lengths of both arrays, and is updated. */
 INLINE void find_ends(const uint64_t *masks, size_t lanes, uint32_t offset, uint32_t *ends, uint32_t *lines,
                       uint32_t counts[2])
 {
@@ -60,6 +61,8 @@ MR_TARGET_AVX512 INLINE uint32_t put_indices(uint64_t bits, uint32_t base, uint3
     return count;
 }
 
+/* Converts bit masks of delimiters and line ends to byte offsets in `ends`, and appends the index in `ends` of each
+ * line end to `lines`. `counts` holds the lengths of both arrays. */
 MR_TARGET_AVX512 void mr_csv_ends_avx512(const uint64_t *masks, size_t lanes, uint32_t offset, uint32_t *ends,
                                          uint32_t *lines, uint32_t counts[2])
 {

@@ -186,6 +186,8 @@ INLINE size_t convert_long(const mr_csv_numbers *column, size_t row, size_t rows
     return row;
 }
 
+/* Parses a CSV column's numbers from `row` on: first with the loop for up to 8 bytes, then with the one for up to 16.
+ * Returns the first row that it did not parse. */
 MR_TARGET_AVX2 size_t mr_csv_numbers_avx2(const mr_csv_numbers *column, size_t row, size_t rows, uint64_t *numbers)
 {
     if (column->is_float)
