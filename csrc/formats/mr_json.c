@@ -22,7 +22,7 @@ static int key_equals(const mr_json_key *key, mr_string name)
     return key->size == name.size && !memcmp(key->at, name.at, name.size);
 }
 
-/* Returns whether the text at the next mark is the cached `key` in quotes, directly followed by a colon. */
+/* Returns whether the text at offset *walk->mark is the cached `key` in quotes, directly followed by a colon. */
 static inline int next_key_matches(const line_walk *walk, const mr_json_key *key)
 {
     return walk->mark[1] == *walk->mark + key->size + 2 && walk->mark[1] < walk->end && key->size &&
@@ -83,8 +83,9 @@ static int resolve_key(line_walk *walk, mr_json_object *object, uint32_t index, 
     return 1;
 }
 
-/* Records a top-level key that is not a column, when there is a `rest` column. The next mark must be the key's colon.
- * Returns 0 if the line already had a key with the same hash. */
+/* Records a top-level key that has no column of its own, to detect duplicates. Used only if a `rest` column collects
+ * lines with such keys. *walk->mark must be the offset of the key's colon. Returns 0 if the line already had a key with
+ * the same hash. */
 static int record_extra_key(line_walk *walk, const mr_json_key *key)
 {
     mr_json *json = walk->json;
@@ -106,7 +107,7 @@ static int parse_object(line_walk *walk, uint32_t index);
 
 static int parse_value(line_walk *walk, size_t from, const mr_json_key *key);
 
-/* Checks and skips the array that opens at the next mark. Returns 0 on error. */
+/* Checks and skips the JSON array that opens at offset *walk->mark. Returns 0 on error. */
 static int parse_array(line_walk *walk)
 {
     size_t from = *walk->mark++ + 1;
@@ -128,7 +129,7 @@ static int parse_array(line_walk *walk)
     }
 }
 
-/* Skips a too deeply nested value that opens at the next mark, only counting its brackets. Returns 0 if it is not
+/* Skips a too deeply nested value that opens at offset *walk->mark, only counting its brackets. Returns 0 if it is not
  * closed. */
 static int skip_deep(line_walk *walk)
 {
@@ -143,8 +144,8 @@ static int skip_deep(line_walk *walk)
     return fail(walk, MR_JSON_STRUCTURE, walk->end, MR_JSON_NONE);
 }
 
-/* Parses the object or array that opens at the next mark, and stores its text if `key` is a column. Returns 0 on error.
- */
+/* Parses the object or array that opens at offset *walk->mark, and stores its text if `key` is a column. Returns 0 on
+ * error. */
 static int parse_nested(line_walk *walk, size_t from, const mr_json_key *key)
 {
     size_t start = *walk->mark;
@@ -174,8 +175,8 @@ static int parse_nested(line_walk *walk, size_t from, const mr_json_key *key)
     return all_blank(walk->text, end, *walk->mark) || fail(walk, MR_JSON_STRUCTURE, end, MR_JSON_NONE);
 }
 
-/* Parses the value at or after offset `from`, stores it if `key` is a column, and advances to the mark after it.
- * Returns 0 on error. */
+/* Parses the value at or after offset `from`, stores it if `key` is a column, and advances walk->mark to the structural
+ * character after it. Returns 0 on error. */
 static int parse_value(line_walk *walk, size_t from, const mr_json_key *key)
 {
     uint8_t mark = next_byte(walk);
@@ -220,8 +221,8 @@ static int parse_key(line_walk *walk, mr_json_object *object, uint32_t key_index
     return next_byte(walk) == ':' || fail(walk, MR_JSON_STRUCTURE, *walk->mark, MR_JSON_NONE);
 }
 
-/* Parses the object that opens at the next mark. `index` is its node in the tree of selected paths, or MR_JSON_NONE if
- * it contains no column. Returns 0 on error. */
+/* Parses the object that opens at offset *walk->mark. `index` is its node in the tree of selected key paths, or
+ * MR_JSON_NONE if it contains no column. Returns 0 on error. */
 static int parse_object(line_walk *walk, uint32_t index)
 {
     mr_json_object *object = index == MR_JSON_NONE ? 0 : &walk->json->object[index];
@@ -259,7 +260,8 @@ static int parse_object(line_walk *walk, uint32_t index)
     }
 }
 
-/* Parses the line at [start, end) into row walk->row. The next mark must be its first. Returns 0 if it is malformed. */
+/* Parses the line at [start, end) into row walk->row. *walk->mark must be the offset of its first structural character.
+ * Returns 0 if it is malformed. */
 static int read_line(line_walk *walk, size_t start, size_t end)
 {
     mr_json *json = walk->json;

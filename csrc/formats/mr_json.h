@@ -125,8 +125,8 @@ void mr_json_begin(mr_json *json, size_t offset);
 
 /* Reads the next batch of lines into the columns, as mr_csv_read() does, and stores the row count in *rows.
  *
- * Returns MR_NEED_ROOM if a line has more marks than json->marks.at can hold. Grow that array, preserving its content,
- * and call again.
+ * Returns MR_NEED_ROOM if a line has more structural characters than json->marks.at can hold. Grow that array,
+ * preserving its content, and call again.
  */
 mr_status mr_json_read(mr_json *json, const uint8_t *text, size_t len, size_t stop, int final, size_t *rows);
 

@@ -107,8 +107,8 @@ size_t mr_json_outline(mr_json_scan_state *saved_state, const uint8_t *text, siz
     return (size_t)(out - begin);
 }
 
-/* Returns the closing quote of the string that opens at `cursor`, or the end of the line or text if it is not closed.
- */
+/* Returns the closing quote of the JSON string that opens at `cursor`. If the string is not closed, returns the end of
+ * the line or text. */
 static const uint8_t *string_end(const uint8_t *cursor, const uint8_t *end)
 {
     enum { SEARCH_BYTES = 1024 }; /* limits each search, because the next quote may be many lines away */
@@ -128,8 +128,8 @@ static const uint8_t *string_end(const uint8_t *cursor, const uint8_t *end)
     return end;
 }
 
-/* Returns the closing bracket of the array that opens at `cursor`, or the end of the line or text if it is not closed.
- */
+/* Returns the closing bracket of the JSON array that opens at `cursor`. If the array is not closed, returns the end of
+ * the line or text. */
 static const uint8_t *array_end(const uint8_t *cursor, const uint8_t *end)
 {
     for (size_t depth = 0; cursor < end && *cursor != '\n'; cursor++) {

@@ -257,8 +257,8 @@ static size_t parse_flat_line(line_walk *walk, size_t start, size_t len)
     return offset + 3 > len ? 0 : end_flat_line(walk, offset, null_keys, filled_columns);
 }
 
-/* Returns whether the cached keys allow the fast path, which handles no nested or JSON columns, no keys that belong in
- * `rest`, and no custom null strings. */
+/* Returns whether the previous line's keys allow the fast path. Three things rule it out: a nested or JSON column, an
+ * unselected key when there is a catch-all `rest` column, and custom null strings. */
 static int is_flat(const mr_json *json)
 {
     const mr_json_object *object = &json->object[0];

@@ -24,7 +24,8 @@ static uint64_t escaped_bytes(mr_json_marks *marks, uint64_t backslashes)
     return escaped;
 }
 
-/* Appends the marks of one 64-byte lane to marks->at, and its line ends to marks->lines. */
+/* Appends the offsets of the structural characters, opening quotes and line ends in 64 bytes of text to marks->at.
+ * Appends the index of each line end to marks->lines. */
 static void add_lane(mr_json_marks *marks, const uint64_t *masks, size_t lane_start)
 {
     uint64_t quotes = masks[0], line_ends = masks[3];

@@ -32,8 +32,8 @@ typedef struct {
 /* Resets the scanner to the line that starts at `offset` in the text. */
 void mr_json_marks_begin(mr_json_marks *marks, size_t offset);
 
-/* Finds the marks in the next block of text. Call it only after all complete lines have been consumed. Returns
- * MR_NEED_ROOM if a line has more marks than marks->at can hold. */
+/* Finds the marks (offsets of structural characters) in the next block of text. Call it only after all complete lines
+ * have been consumed. Returns MR_NEED_ROOM if a line has more marks than marks->at can hold. */
 mr_status mr_json_marks_scan(mr_json_marks *marks, const uint8_t *text, size_t len, int final);
 
 /* Returns the offset after the line end with index `mark`, or the text's length if the last line has no LF. */

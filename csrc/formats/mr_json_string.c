@@ -87,8 +87,9 @@ INLINE int decode_next(decoder *state)
     return 1;
 }
 
-/* Implements mr_json_decode() with the given SIMD helpers. The output is never longer than the consumed input, so any
- * vector that can be loaded can also be stored. */
+/* Unescapes JSON string content into `out` with the given SIMD helpers, up to the first quote, control character or
+ * invalid escape. The output is never longer than the consumed input, so any vector that can be loaded can also be
+ * stored. */
 INLINE mr_json_decoded decode(const uint8_t *text, size_t size, uint8_t *out, copy_fn copy, units_fn decode_units)
 {
     decoder state = {text, size, out, 0};
@@ -116,7 +117,8 @@ INLINE mr_json_decoded decode(const uint8_t *text, size_t size, uint8_t *out, co
     return (mr_json_decoded){size - state.remaining, (size_t)(state.out - out), !state.non_ascii};
 }
 
-/* Implements mr_json_escape(): copies ordinary bytes with `copy`, and escapes each byte at which it stops. */
+/* Escapes text for a JSON string: copies ordinary bytes with `copy`, and escapes each byte at which it stops. Returns
+ * the number of bytes written. */
 INLINE size_t escape(const uint8_t *cursor, size_t size, uint8_t *out_start, copy_fn copy)
 {
     const uint8_t *end = cursor + size;
@@ -141,7 +143,8 @@ INLINE size_t escape(const uint8_t *cursor, size_t size, uint8_t *out_start, cop
     }
 }
 
-/* The portable copy_fn. The compiler's generic vectors become NEON on arm64 and SSE2 on x86-64. */
+/* Copies up to STEP bytes, and returns how many precede the first quote, backslash or control character. The compiler's
+ * generic vectors become NEON on arm64 and SSE2 on x86-64. */
 INLINE size_t copy_baseline(const uint8_t *from, uint8_t *to, uint64_t *non_ascii)
 {
     typedef uint8_t byte_vector __attribute__((vector_size(16)));
@@ -277,7 +280,8 @@ MR_TARGET_AVX2 static size_t escape_avx2(const uint8_t *text, size_t size, uint8
 
 #endif
 
-/* The portable decoder. If it were inlined, calls that take the AVX2 path would also pay for saving its registers. */
+/* Unescapes JSON string content on any CPU. If this were inlined, calls that take the AVX2 path would also pay for
+ * saving its registers. */
 __attribute__((noinline)) static mr_json_decoded decode_baseline(const uint8_t *text, size_t size, uint8_t *out)
 {
     return decode(text, size, out, copy_baseline, decode_units_baseline);

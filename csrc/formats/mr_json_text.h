@@ -4,8 +4,8 @@
 
 #include "base/mr_column.h"
 
-/* Returns whether `text` is a valid JSON number. The general number parsers also accept forms such as 007, 1. and nan.
- */
+/* Returns whether `text` is a valid JSON number. This is stricter than the general number parsers, which also accept
+ * forms such as 007, 1. and nan. */
 int mr_json_is_number(mr_string text);
 
 /* Returns whether `text` contains a control character (below 0x20), which JSON requires to be escaped. */
