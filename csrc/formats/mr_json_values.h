@@ -33,7 +33,7 @@ typedef struct {
     size_t end;      /* offset of the line end, which may be the end of the text */
 } line_walk;
 
-/* Returns the byte at the next mark. */
+/* Returns the next structural character of the JSON line, or LF at its end. */
 static inline uint8_t next_byte(const line_walk *walk)
 {
     return *walk->mark < walk->end ? walk->text[*walk->mark] : '\n';
@@ -84,7 +84,7 @@ static mr_string trimmed(const uint8_t *text, size_t from, size_t to)
     return (mr_string){text + from, to - from};
 }
 
-/* Consumes the string that opens at the next mark, and sets *content to the raw text between its quotes. Only
+/* Consumes the string that opens at offset *walk->mark, and sets *content to the raw text between its quotes. Only
  * whitespace may lie between `from` and the string. Returns 0 on error. */
 static int take_string(line_walk *walk, size_t from, mr_string *content)
 {

@@ -17,6 +17,7 @@ static inline uint32_t max_u32(uint32_t a, uint32_t b)
     return a > b ? a : b;
 }
 
+/* Unpacks groups of 8 bit-packed values of `width` bits each. Returns the largest value. */
 uint32_t mr_unpack_scalar(const uint8_t *packed, unsigned width, size_t groups, uint32_t *out)
 {
     const uint32_t mask = UINT32_MAX >> (32 - width);

@@ -48,10 +48,10 @@ size_t mr_nested_size(const mr_column *values, size_t count);
 mr_status mr_nested_add(mr_nested_leaf *leaf, const mr_layout *layout, mr_parquet_page *page, const mr_column *values,
                         int checks_times);
 
-/* Discards the rows before the window. At most one row may remain. */
+/* Discards the buffered rows before leaf->first_row. At most one row may remain. */
 void mr_nested_compact(mr_nested_leaf *leaf);
 
-/* Assembles selected rows of the window into a column, as mr_parquet_page_fetch() does for flat columns.
+/* Assembles the lists or structs of the selected rows from their buffered leaf columns, into `output`.
  *
  * Resumes at selected row *done and advances it. Returns MR_NEED_ROOM if that row does not fit in `buffer`, and
  * MR_CORRUPT if the levels are inconsistent.

@@ -304,6 +304,7 @@ static mr_status read_booleans(mr_parquet_page *page, size_t count)
     return largest <= 1 ? MR_OK : fail(page, "a boolean value is neither 0 nor 1");
 }
 
+/* Points page->values at the next `count` PLAIN-encoded values, without copying them. */
 static mr_status read_plain(mr_parquet_page *page, size_t count)
 {
     if (page->leaf.physical == MR_PARQUET_BYTE_ARRAY) {
@@ -322,6 +323,7 @@ static mr_status read_plain(mr_parquet_page *page, size_t count)
     return MR_OK;
 }
 
+/* Decodes the next `count` DELTA_BINARY_PACKED integers into page->values. */
 static mr_status read_deltas(mr_parquet_page *page, size_t count)
 {
     uint64_t wide[MR_BATCH];

@@ -96,21 +96,21 @@ mr_status mr_parquet_page_begin(mr_parquet_page *page, const mr_parquet_header *
 /* Provides the buffer in which a DELTA_BYTE_ARRAY or BYTE_STREAM_SPLIT page reconstructs its values. */
 void mr_parquet_page_expand(mr_parquet_page *page, uint8_t *buffer);
 
-/* Returns the maximum rows in the next window of a DELTA_BYTE_ARRAY page whose strings are sure to fit in its buffer.
- * The result is at least 1, unless `keeps_strings` preserves the strings of earlier windows. */
+/* Returns how many more rows of a DELTA_BYTE_ARRAY page can be decoded without overflowing its string buffer. Unless
+ * `keeps_strings` is set, the strings decoded earlier are discarded first, and the result is at least 1. */
 size_t mr_parquet_page_capacity(mr_parquet_page *page, int keeps_strings);
 
-/* Decodes `rows` rows, starting at `first_row`, as the new window. They must be within the page and after the previous
- * window. */
+/* Decodes `rows` rows, starting at `first_row`. They become the page's window, from which the caller fetches values.
+ * They must be within the page and after the previous window. */
 mr_status mr_parquet_page_decode(mr_parquet_page *page, size_t first_row, size_t rows);
 
-/* Returns whether the window's `codes` refer to a dictionary that kernels may use. */
+/* Returns whether the decoded rows have codes into a dictionary that kernels may use. */
 static inline int mr_parquet_page_has_codes(const mr_parquet_page *page)
 {
     return page->encoding == MR_PARQUET_RLE_DICTIONARY && page->dictionary.is_sound;
 }
 
-/* Converts `count` rows of the window into `output`, starting at its row `out_row`.
+/* Converts `count` rows of the window (the rows decoded last) into `output`, starting at its row `out_row`.
  *
  * `selection` lists the rows in ascending order; NULL selects the first `count`. If `codes` is not NULL, it must hold
  * MR_BATCH entries and receives the dictionary codes, and the column keeps its dictionary as long as all its rows have
