@@ -71,6 +71,7 @@ def is_loopback_host(host: str) -> bool:
 
 
 def _parse(word: str, port: int) -> Address:
+    """Parses one ``HOST[:PORT]`` or bare IPv6 address. ``port`` is the default port."""
     if _is_bare_ipv6(word):
         return Address(word, port)
     match = _ADDRESS.fullmatch(word)

@@ -123,6 +123,7 @@ def _generate_pem() -> bytes:
 
 
 def _generate_with_cryptography() -> bytes:
+    """Returns a new P-256 private key and its self-signed certificate as PEM."""
     import datetime
 
     from cryptography import x509

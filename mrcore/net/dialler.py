@@ -117,7 +117,7 @@ class Dialler:
             self._give_up_link(self._timeout_reason)
 
     def close(self) -> None:
-        """Ends this try. Neither ``connected`` nor ``failed`` is called."""
+        """Abandons this connection attempt. Neither the ``connected`` nor the ``failed`` callback is called."""
         self._remaining_endpoints.clear()
         if self._link is not None:
             self._watch(self._link.fileno(), 0)
@@ -166,6 +166,7 @@ class Dialler:
         self._run_handshake_step(lambda: greeting.start(now_ns))
 
     def _give_up_link(self, cause: str) -> None:
+        """Closes the socket after a failed TCP connect, and moves on to the next endpoint."""
         assert self._link is not None
         self._watch(self._link.fileno(), 0)
         self._link.close()

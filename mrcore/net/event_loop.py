@@ -183,6 +183,7 @@ class EventLoop:
         return None if shortest is None else max(0, int(shortest * 1000)) + 1
 
     def _drain(self) -> None:
+        """Resets the eventfd with which other threads wake the loop."""
         os.eventfd_read(self._wake)
 
     def _stop(self, error: BaseException | None = None) -> None:

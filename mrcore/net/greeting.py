@@ -98,7 +98,13 @@ class Greeting:
         return self.peer_address.rpartition(":")[0]
 
     def start(self, now_ns: int) -> AuthenticatedConnection | None:
-        """Starts the handshake at once if there is no TLS. Returns and raises like :meth:`handle`."""
+        """Starts the token handshake at once if the connection has no TLS; with TLS, it starts later.
+
+        Returns the connection if the peer is already authenticated, and otherwise None.
+
+        Raises:
+            AuthenticationError, ProtocolError: authentication failed. The caller must close the connection.
+        """
         return self._feed(b"", now_ns)
 
     def handle(self, mask: int, now_ns: int) -> AuthenticatedConnection | None:
@@ -157,5 +163,8 @@ class Greeting:
         return error
 
     def _any_exchange(self) -> Exchange:
-        """Returns our side of the handshake for its error messages, or a temporary one if it has not started."""
+        """Returns our side of the handshake, from which the caller gets the error for a timeout or a disconnect.
+
+        If the handshake has not started, creates a temporary one.
+        """
         return self._exchange or self._begin(UNBOUND, self.deadline_ns)

@@ -59,6 +59,7 @@ class IncomingConnection:
             self.connection.send(self._frames.encode(payload))
 
     def _on_ready(self, mask: int) -> None:
+        """Handles poll(2) events: sends queued bytes, then reads messages or reports the end of the stream."""
         if mask & select.POLLOUT:
             self.connection.on_writable()
         data = self.connection.receive() if mask & ~select.POLLOUT else None

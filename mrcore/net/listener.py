@@ -180,7 +180,7 @@ class Listener:
             try:
                 link, sockaddr = listening.accept()
                 fd_limit = descriptors()
-                # The system gives the lowest free number.
+                # Descriptors are assigned lowest first, so a high number means that few are left.
                 if link.fileno() >= fd_limit - min(_SPARE_FILES, fd_limit // 4):
                     link.close()
                     raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
@@ -234,7 +234,10 @@ class Listener:
             self._admit(authenticated)
 
     def _refuse_oldest(self) -> None:
-        """Closes the oldest unauthenticated peer of the host with the most, so that a scanner only evicts itself."""
+        """Closes the oldest unauthenticated connection of the host that has the most such connections.
+
+        A port scanner thus evicts only its own connections.
+        """
         hosts = collections.Counter([pending.host for pending in self._unauthenticated.values()])
         count_max = max(hosts.values())
         pending = next(greeting for greeting in self._unauthenticated.values() if hosts[greeting.host] == count_max)

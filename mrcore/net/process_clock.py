@@ -117,7 +117,11 @@ class ProcessClock:
                 file.write(self._clock.last + 1, self._clock.last, self._time_ns() // 1_000_000)
 
     def _ensure_bound_above(self, stamp: int) -> None:
-        """Raises the stored bound: synchronously if ``stamp`` has reached it, otherwise in the background."""
+        """Keeps the durable upper bound on this process's timestamps above ``stamp``.
+
+        If ``stamp`` has reached the bound, writes a larger one before returning. If it is only close, a background
+        thread writes it.
+        """
         while self._files and stamp >= self._bound:  # the clock was set forward, or the disk has stalled
             self._raise_bound(self._bound)
         if stamp < self._renew_at:
@@ -127,7 +131,7 @@ class ProcessClock:
             threading.Thread(target=self._raise_bound, args=(self._bound,), name="mrcore-clock", daemon=True).start()
 
     def _raise_bound(self, old: int) -> None:
-        """Makes a larger bound durable, unless another thread has just done that."""
+        """Writes a larger upper bound on timestamps to the clock files, unless another thread has replaced ``old``."""
         errors = []
         had_failed = self._has_failed
         with self._writing:
@@ -148,9 +152,11 @@ class ProcessClock:
             note(f"timestamps may repeat if this process is killed and the clock is set back: {write_error}")
 
     def _next_bound(self, last: int, now_ms: int) -> int:
+        """Returns the next upper bound on timestamps: at least ``LEAD_MS`` after both ``last`` and now."""
         return max(self._bound, max(last, now_ms << COUNTER_BITS) + (LEAD_MS << COUNTER_BITS))
 
     def _set_bound(self, bound: int) -> None:
+        """Sets the upper bound on timestamps, and schedules its renewal for ``LEAD_MS / 2`` before it is reached."""
         self._bound = bound
         self._renew_at = bound - (LEAD_MS // 2 << COUNTER_BITS)
 

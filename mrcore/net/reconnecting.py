@@ -102,11 +102,13 @@ class ReconnectingConnection(abc.ABC):
 
     def _disconnect(self, reason: str = "", pause_s: float = 0.0) -> None:
         if self.connection is not None:
-            self.connection.abort()  # a reset: the peer takes an orderly close for the exit of this process
+            # Send a reset, because the peer would conclude from an orderly close that this process has exited.
+            self.connection.abort()
             self.connection = None
             self._on_disconnected(reason, pause_s)
 
     def _adopt(self, authenticated: AuthenticatedConnection) -> None:
+        """Starts using a newly authenticated connection, and handles the bytes that arrived with its handshake."""
         self.connection = authenticated.connection
         self._frames = self._new_frames()
         self._loop.watch(authenticated.connection.fd, select.POLLIN, self._on_ready)
