@@ -274,9 +274,9 @@ size_t mr_parquet_convert(const mr_parquet_leaf *leaf, mr_parquet_values values,
 
 const uint8_t *mr_parquet_split(const uint8_t *cursor, const uint8_t *end, size_t count, mr_string *strings)
 {
-    /* Each length gives the position of the next, which forms a chain of dependent loads. While lengths are equal, as
-     * in codes and identifiers, the first loop lets the CPU predict the next position instead of waiting for the load.
-     */
+    /* Each length gives the position of the next, which forms a chain of dependent loads. As long as the lengths are
+     * equal, as in codes and identifiers, the first loop lets the CPU predict the next position instead of waiting for
+     * the load. */
     size_t done = 0, left = (size_t)(end - cursor);
     if (count && left >= 4) {
         const size_t size = load32(cursor);

@@ -153,7 +153,7 @@ static mr_status begin_result(mr_gather *gather, uint32_t r)
     return status == MR_OK && result->kind == MR_RESULT_TOP ? write_top_list(gather, r) : status;
 }
 
-/* Starts a new output row from a group's record. */
+/* Starts a new output row from the record that holds a group's key and aggregate states. */
 static mr_status open_row(mr_gather *gather, const uint8_t *key, size_t key_size, const uint8_t *value,
                           size_t value_size)
 {
@@ -178,7 +178,8 @@ static mr_status open_row(mr_gather *gather, const uint8_t *key, size_t key_size
 
 /* ---- its series ------------------------------------------------------------------------ */
 
-/* Decodes the value in the key suffix [cursor, end) of a series record. Returns 0 if it is null or corrupt. */
+/* Decodes one of a group's values from [cursor, end), the end of the shuffle key that carries it. Returns 0 if it is
+ * null or corrupt. */
 static int get_value(const mr_result *result, const uint8_t *cursor, const uint8_t *end, mr_value *value)
 {
     int null = 0;
@@ -257,7 +258,8 @@ static uint64_t interpolate(mr_type type, uint64_t a, uint64_t b, uint64_t part,
     return mr_big_nearest(&numerator, &denominator, 0) | (numerator.count && numerator.negative ? MR_SUM_SIGN : 0);
 }
 
-/* Updates result `r` with the next value of its series, which is encoded in [suffix, end) and occurs `times` times. */
+/* Updates aggregate `r` (a list, quantile or distinct count) with the group's next value, which is encoded in [suffix,
+ * end) and occurs `times` times. */
 static mr_status add_series_value(mr_gather *gather, uint32_t r, const uint8_t *suffix, const uint8_t *end,
                                   uint64_t times)
 {
@@ -296,8 +298,8 @@ static mr_status add_series_value(mr_gather *gather, uint32_t r, const uint8_t *
     return MR_OK;
 }
 
-/* Adds a pack of unordered values (`times` is 0), or a single value that follows packs, to the quantile selection. Only
- * quantiles of numbers use packs. */
+/* Collects a group's unsorted numbers, from which its quantiles are selected later. If `times` is 0, adds the packed
+ * array of values in [pack, pack_end). Otherwise adds the value in [suffix, suffix_end) `times` times. */
 static mr_status collect_unordered(mr_gather *gather, const uint8_t *suffix, const uint8_t *suffix_end, uint64_t times,
                                    const uint8_t *pack, const uint8_t *pack_end)
 {
@@ -336,7 +338,8 @@ static mr_status select_quantile(mr_gather *gather, uint32_t r)
     return MR_OK;
 }
 
-/* Verifies the value count of the current series, and finalizes its quantiles and distinct-count estimates. */
+/* Ends the current series, the values of one column for one group. Verifies their count, and finalizes their quantiles
+ * and distinct-count estimates. */
 static mr_status end_series(mr_gather *gather)
 {
     for (uint32_t r = 0; gather->in_series && r < gather->table->results; r++) {
@@ -365,8 +368,8 @@ static mr_status end_series(mr_gather *gather)
     return MR_OK;
 }
 
-/* Passes one record of a series to every result that uses that series. [cursor, end) is the record's key after the
- * group key. */
+/* Passes one record of a series (the values of one column for one group) to every aggregate that uses that series.
+ * [cursor, end) is the record's key after the group key. */
 static mr_status read_series(mr_gather *gather, const uint8_t *cursor, const uint8_t *end, const uint8_t *value,
                              const uint8_t *value_end)
 {
@@ -401,7 +404,7 @@ static mr_status read_series(mr_gather *gather, const uint8_t *cursor, const uin
     return MR_OK;
 }
 
-/* Finishes the open row, if any. Returns MR_CORRUPT if an expected series is missing or incomplete. */
+/* Finishes the current group's output row, if any. Returns MR_CORRUPT if some of the group's values did not arrive. */
 static mr_status close_row(mr_gather *gather)
 {
     if (!gather->open)

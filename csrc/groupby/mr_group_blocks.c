@@ -35,7 +35,8 @@ static inline int fold_open_value(mr_group_blocks *blocks)
     return (blocks->size = blocks->folded) != 0;
 }
 
-/* Closes the open record. If its value has changed size, sums the counts of a series and rewrites the length prefix. */
+/* Finishes the record being built. If its value has changed size, rewrites the length prefix. A value that starts with
+ * a 0 byte is a list of occurrence counts, which are summed first. */
 static inline mr_status close_record(mr_group_blocks *blocks)
 {
     if (blocks->size != blocks->first) {
@@ -61,8 +62,8 @@ static inline mr_status add_record(mr_group_blocks *blocks, const uint8_t *key, 
     const uint8_t *value = mr_buckets_value(key + entry.len, &size);
     if (!size)
         return MR_CORRUPT;
-    /* After sorting, a nonzero `word` marks a new key. A value that starts with 00 00 is a pack, which is never
-     * combined. */
+    /* After sorting, a nonzero `word` marks a new key. A value that starts with 00 00 is a packed array of values for a
+     * quantile, which is never combined. */
     if (entry.word || !blocks->open || !(value[0] | value[1])) {
         if (close_record(blocks) != MR_OK)
             return MR_CORRUPT;
