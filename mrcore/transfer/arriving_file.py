@@ -73,8 +73,9 @@ class ArrivingFile:
     def verify(self) -> None:
         """Verifies the complete file, and syncs it if requested.
 
-        A slice must open as a run file with only the requested partition. Its blocks have their own checksums, which
-        the reading task verifies. If workers have agreed on the output, the file must match that digest.
+        A slice (one partition of a sorted run file) must open as a run file with only the requested partition. Its
+        blocks have their own checksums, which the reading task verifies. If workers have cross-checked the output, the
+        file must match the digest that they agreed on.
 
         Raises:
             CorruptionError: the content is not the requested data.

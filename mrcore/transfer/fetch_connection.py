@@ -142,12 +142,14 @@ class FetchConnection:
             self._greet(self._stream.handshake())
 
     def _replace(self, peer: socket.socket) -> None:
+        """Closes the current socket and uses ``peer`` instead. Raises if the connection was interrupted."""
         with self._socket_lock:
             self._peer.close()
             self._peer = peer
         self._raise_if_interrupted()
 
     def _greet(self, binding: bytes) -> None:
+        """Exchanges protocol greetings with the server. ``binding`` is the hash of its TLS certificate."""
         self._end = ReaderEnd(self._job, self._key, os.urandom(NONCE_BYTES), binding)
         self._stream.sendall(self._end.greeting)
         self._buffer = memoryview(bytearray(BUFFER_BYTES))
@@ -237,6 +239,7 @@ class FetchConnection:
 
 
 def _require_progress(count: int) -> int:
+    """Returns the byte count of a receive, or raises ProtocolError if it is 0, which means end of stream."""
     if not count:
         raise ProtocolError("the serving worker closed the connection")
     return count

@@ -63,7 +63,7 @@ class Input(NamedTuple):
 
     @property
     def key(self) -> InputKey:
-        """A key that is equal for all attempts of a task: the name without the attempt number, and the portion."""
+        """A key that is equal for all attempts of a task: (name without the attempt number, partition, key range)."""
         words = self.name.split(".")
         if words[3:] and words[3].isdecimal():
             del words[3]

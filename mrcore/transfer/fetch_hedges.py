@@ -95,7 +95,7 @@ class Hedges:
         self._credit = min(self._credit + 1, _CREDIT_MAX)
 
     def note_answer(self, request: Request, connection: Connection, now_ns: int) -> None:
-        """Records the latency of the first answer to a request, and whether a hedge won."""
+        """Records the latency of a request's first answer, and whether a hedged duplicate beat the original."""
         if request.since_ns is not None:
             self._answers.note(now_ns - request.since_ns)
             if self._counts is not None:

@@ -82,7 +82,10 @@ class Request:
         self.has_begun = False
 
     def leave(self, connection: Connection) -> list[File]:
-        """Removes a connection from the request's rivals. Returns the files to reassign if it was the last."""
+        """Removes a connection from those that carry this request or a hedged duplicate of it.
+
+        Returns the files to reassign if no connection is left, and otherwise an empty list.
+        """
         self.rivals.remove(connection)
         for file in self.files if self.rivals else ():
             file.connection = self.rivals[0]
@@ -182,7 +185,7 @@ class Holder:
         return self.failures, is_late + (self.avoided_ns > now_ns), not is_free
 
     def update_addresses(self, addresses: tuple[str, ...]) -> None:
-        """Updates the holder's addresses, and revives it if it was given up, since this information is newer."""
+        """Updates the addresses of this file holder. If it was given up as unreachable, it is tried again."""
         self.addresses = addresses
         if self.is_given_up:
             self.revive(0)

@@ -120,9 +120,10 @@ class FetchScheduler:
         self.pause(holder, PAUSES_NS[-1])
 
     def fail(self, holder: Holder) -> None:
-        """Handles a failed try: pauses or gives up the holder, and reassigns its waiting files.
+        """Handles a failed connection to a worker that holds files, and reassigns the files queued for it.
 
-        The failure is counted only if the holder has no other connection.
+        The worker is paused, or given up after too many failures. The failure is counted only if the worker has no
+        other connection.
         """
         holder.dials += 1
         if not holder.connections:
@@ -173,7 +174,11 @@ class FetchScheduler:
                 self._queue[holder] = None
 
     def _give_turns(self) -> None:
-        """Activates waiting holders in order. At the limit, it first ends another holder's turn, if possible."""
+        """Connects to the waiting file holders in order.
+
+        Only a limited number may be connected at a time. At the limit, another holder is disconnected first, if it is
+        idle or its time is up.
+        """
         while self._queue:
             holder = next(iter(self._queue))
             is_due = holder.is_wanted and holder not in self._paused  # otherwise it is queued again when needed
@@ -184,13 +189,17 @@ class FetchScheduler:
                 self._begin_turn(holder)
 
     def _begin_turn(self, holder: Holder) -> None:
+        """Connects to a file holder, and starts its time slice as one of the active holders."""
         self._turns[holder] = None
         holder.since_ns = self.now_ns
         holder.has_sent_data = False
         self._dial(holder)
 
     def _end_turn(self) -> bool:
-        """Ends the turn of an idle holder, or else of one whose time is up. Returns whether a turn was ended."""
+        """Disconnects one file holder so that a waiting one can connect. Returns whether it found one.
+
+        It prefers an idle holder, and otherwise takes one that has been connected for ``TURN_NS``.
+        """
         idle = [holder for holder in self._turns if holder.is_idle]
         for holder in idle or [holder for holder in self._turns if holder.since_ns + TURN_NS <= self.now_ns]:
             for connection in list(holder.connections):
@@ -268,7 +277,10 @@ class FetchScheduler:
         self.actions.append(Ask(connection.number, inputs, request.files[0].asked_to, request.left))
 
     def _arm_hedge_timer(self, connection: Connection) -> None:
-        """Sets when the connection's next answer counts as late, if all its files have other holders."""
+        """Sets when the connection's next answer counts as late, so that another worker is asked as well.
+
+        Does nothing unless every file of the request has a replica on another worker.
+        """
         request = next(iter(connection.requests), None)
         if request is not None and not request.has_begun and all(len(file.holders) > 1 for file in request.files):
             connection.due_ns = self.now_ns

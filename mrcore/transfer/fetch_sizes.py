@@ -57,8 +57,9 @@ class RequestSizes:
     def choose(self, connection: Connection) -> list[File]:
         """Returns the files for a connection's next request.
 
-        The first is a partly requested file if there is one, otherwise the holder's next waiting file. Further waiting
-        files with the same holders and portion are added while they are likely to fit.
+        The first is a partly requested file if there is one, otherwise the next file queued for the connection's
+        worker. Further queued files with the same holders, partition and key range are added while they are likely to
+        fit.
         """
         waiting = connection.holder.waiting
         bytes_max = self._next_bytes

@@ -91,8 +91,7 @@ class Fetcher:
         folder: the target directory. Slices are named by :func:`mrcore.engine.environment.slice_name`. No other fetcher
             may fetch the same file into it at the same time.
         job, key: the job whose files are fetched, and its key.
-        report: called for each file that has arrived or is unavailable, and once with a local error, such as a full
-            disk,
+        tell: called for each file that has arrived or is unavailable, and once with a local error, such as a full disk,
             which stops all fetching. It may be called from several threads at once, and may call :meth:`add`.
         tls: the client context for data ports that use TLS.
         disk: the budget from which a file's size is reserved before it is written.
@@ -238,6 +237,7 @@ class Fetcher:
                 self._has_deadline.notify()
 
     def _execute(self, action: Action, *, has_hedged: bool) -> None:
+        """Performs one action of the fetch policy. ``has_hedged`` is whether the same event caused a hedged request."""
         match action:
             case Connect(number, address, in_small_packets):
                 connection = FetchConnection(
@@ -315,7 +315,10 @@ class Fetcher:
             self._on_result(error)
 
     def _send_asks(self, link: _Link) -> bool:
-        """Sends the queued requests, waiting for one if none is pending. Returns False if the link was closed."""
+        """Sends a connection's queued requests. Returns False if the connection was closed.
+
+        If nothing is queued and no answer is outstanding, it first waits for a request.
+        """
         while True:
             with self._lock:
                 while not (link.asks or link.is_closed or link.connection.is_waiting):
