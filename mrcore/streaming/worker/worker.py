@@ -116,8 +116,8 @@ class Settings(msgspec.Struct, frozen=True):
 def _read_priority(partition: _Partition) -> tuple[bool, bool, int, int]:
     """Returns the sort key that decides which partition is read next.
 
-    Idle partitions come first, then those with a scan in progress, then the one with the lowest watermark. A partition
-    that awaits its first row is not checked for a scan, because a backlog has thousands of those.
+    Idle partitions come first, then those that are expensive to interrupt, then the one with the lowest watermark. That
+    expense is not checked for partitions that await their first row, because a backlog has thousands of those.
     """
     state = partition.state
     file = partition.file
