@@ -110,7 +110,7 @@ class ActivePartitions:
         partition.watch = self._watcher.watch_file(lineage.fd)
 
     def writer(self, lineage: Lineage, device: int) -> Writer:
-        """Returns whether a process has the reader's current file open for writing, as far as is known."""
+        """Returns OPEN if a process has the reader's current file open for writing, NONE if not, or else UNKNOWN."""
         return self.writers.of(lineage.fd, device, self._watcher.was_closed(self.partitions[lineage.origin].watch))
 
     def watch_renamed(self, lineage: Lineage | RemoteLineage, position: Position, handle: bytes) -> None:
