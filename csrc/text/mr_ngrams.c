@@ -243,8 +243,8 @@ ALWAYS_INLINE size_t write_slices(expansion *state, const joined_block *tokens, 
     return head;
 }
 
-/* Writes n-grams on the fast path, one block of joined tokens at a time. Returns the offset in the text at which the
- * queue must take over. */
+/* Writes n-grams on the fast path: joins the tokens of each block with spaces, and copies each n-gram as one slice.
+ * Returns the offset in the text at which the slower, token-by-token path must take over. */
 static size_t expand_whole_blocks(expansion *state, mr_tokenize_fn tokenize, const uint8_t *text, size_t len,
                                   mr_token_block *block, joined_block *tokens)
 {

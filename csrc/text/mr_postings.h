@@ -63,8 +63,7 @@ static inline uint8_t *mr_postings_put_one(uint8_t *out, uint32_t document, int6
     return mr_varint_put(mr_varint_put(out, document), (uint64_t)count);
 }
 
-/* Reads a LEB128 number, with a fast path for the common values below 128. Returns its end, or NULL if it is corrupt.
- */
+/* Reads a LEB128 number, with a fast path for values below 128. Returns its end, or NULL if it is corrupt. */
 static inline const uint8_t *mr_postings_number(const uint8_t *in, const uint8_t *end, uint64_t *value)
 {
     if (in < end && *in < 0x80) {
@@ -144,8 +143,8 @@ typedef struct {
     size_t tail_at, tail_end;
 } mr_postings_text;
 
-/* Formats a block of whole posting list records as text, resuming where the last call stopped. Every call writes out[0,
- * *written).
+/* Formats a block of whole posting list records as text, resuming where the last call stopped. Every call sets *written
+ * to the number of bytes that it wrote to `out`.
  *
  * - MR_OK: the whole block is written. The caller may pass the next block.
  * - MR_NEED_FLUSH: `out` is full, or the call has read MR_POSTINGS_PER_CALL postings. Call again with the same block at

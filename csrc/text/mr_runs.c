@@ -132,8 +132,8 @@ INLINE void add_character(lane_masks *masks, uint32_t entry, uint64_t first_bit,
     masks->continuing |= first_bit * (bits_below(size) - 1);
 }
 
-/* Adds to the masks the two-byte and three-byte characters that start in lane[0, size) and whose kind is cached.
- * Returns a mask of their bytes. */
+/* Classifies the two-byte and three-byte characters that start in the text chunk lane[0, size), and sets their bits in
+ * `masks`. Skips characters that are not in the cache. Returns a mask of the bytes that it classified. */
 INLINE uint64_t add_cached_characters(const mr_runs_cache *cache, const uint8_t *lane, lane_masks *masks, unsigned size)
 {
     const uint64_t *high = masks->high_bits;
@@ -160,9 +160,11 @@ INLINE uint64_t add_cached_characters(const mr_runs_cache *cache, const uint8_t 
     return cached_leads | masks->continuing;
 }
 
-/* Adds the non-ASCII characters that start in lane[0, *size) to the masks, and writes their replacements in place.
- * `lane` is a copy of the text at `offset`. Updates *size, and returns the number of text bytes consumed, or 0 on
- * error. */
+/* Classifies the non-ASCII characters that start in lane[0, *size), a copy of the text at `offset`, and sets their bits
+ * in `masks`. Replaces them in place if the rule maps them, for example to lower case.
+ *
+ * Sets *size to the end of the last character processed. Returns the number of text bytes consumed, or 0 on error.
+ */
 INLINE unsigned add_non_ascii(const mr_runs_rule *rule, mr_string text, size_t offset, uint8_t *lane, lane_masks *masks,
                               unsigned *size)
 {
@@ -211,8 +213,8 @@ INLINE void extend_run(run_writer *writer, const uint8_t *lane, const lane_masks
     writer->run_rejecting |= range & masks->rejecting;
 }
 
-/* Writes the runs of class members in lane[0, size), one per line. With `mark_lines`, an LF that does not end a run is
- * treated as the end of an empty run. */
+/* Writes each run of characters that are in the rule's class (such as \w) on its own line, for the text chunk lane[0,
+ * size). With `mark_lines`, an LF that does not end a run is treated as the end of an empty run. */
 INLINE void write_lane(const mr_runs_rule *rule, run_writer *writer, const uint8_t *lane, const lane_masks *masks,
                        unsigned size, int is_filtered, int mark_lines)
 {
@@ -243,7 +245,8 @@ INLINE void write_lane(const mr_runs_rule *rule, run_writer *writer, const uint8
     extend_run(writer, lane, masks, (size_t)__builtin_ctzll(starts | (uint64_t)1 << size), size);
 }
 
-/* Writes all runs of a text, one lane at a time. Returns the end of the output, or NULL if rule->describe failed. */
+/* Writes each run of characters that are in the rule's class (such as \w) on its own line. Works on chunks of about 60
+ * bytes, called lanes. Returns the end of the output, or NULL if rule->describe failed. */
 INLINE uint8_t *write_runs(const mr_runs_rule *rule, mr_string text, uint8_t *out, load_lane_fn load, int is_filtered,
                            int mark_lines)
 {
@@ -285,7 +288,8 @@ INLINE uint64_t lowest_bits(uint64_t bytes)
     return (bytes & MR_EACH_BYTE) * 0x0102040810204080u >> 56;
 }
 
-/* Copies and classifies one lane without vector instructions, eight bytes at a time; a load_lane_fn. */
+/* Copies 64 bytes, lowercasing A-Z if rule->lower is set, and returns masks with one bit per byte that classify them.
+ * Works on eight bytes at a time, without vector instructions. */
 INLINE lane_masks load_scalar(const mr_runs_rule *rule, const uint8_t *text, uint8_t *copy)
 {
     lane_masks masks = {0};
@@ -333,7 +337,7 @@ INLINE MR_TARGET_AVX2 uint64_t in_bitmap(const uint8_t *bitmap, __m256i bytes)
     return top_bits(_mm256_cmpeq_epi8(entries & bits, bits));
 }
 
-/* Copies and classifies one lane with AVX2; a load_lane_fn. */
+/* Copies 64 bytes with AVX2, lowercasing A-Z if rule->lower is set. Returns bit masks that classify the bytes. */
 INLINE MR_TARGET_AVX2 lane_masks load_avx2(const mr_runs_rule *rule, const uint8_t *text, uint8_t *copy)
 {
     const __m256i case_bit = _mm256_set1_epi8(rule->lower ? 0x20 : 0);
@@ -360,7 +364,7 @@ MR_TARGET_AVX2 uint8_t *mr_runs_write_avx2(const mr_runs_rule *rule, mr_string t
 #elif defined(__aarch64__)
 #include <arm_neon.h>
 
-/* Copies and classifies one lane with NEON; a load_lane_fn. */
+/* Copies 64 bytes with NEON, lowercasing A-Z if rule->lower is set. Returns bit masks that classify the bytes. */
 INLINE lane_masks load_neon(const mr_runs_rule *rule, const uint8_t *text, uint8_t *copy)
 {
     const uint8x16_t case_bit = vdupq_n_u8(rule->lower ? 0x20 : 0);

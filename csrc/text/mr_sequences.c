@@ -128,6 +128,8 @@ MR_TARGET_AVX2 static inline uint32_t apply_filter(const mr_probe *filter, const
     return nonzero_bytes(_mm256_and_si256(rows, bits));
 }
 
+/* Finds the next match of any of the patterns, testing 32 offsets at a time from *from (at least 1). Returns whether
+ * there is one. If not, sets *from to the first untested offset, near the end of the text. */
 MR_TARGET_AVX2 int mr_sequences_probe_avx2(const mr_sequences *sequences, mr_string text, size_t *from, int is_longest,
                                            mr_match *match)
 {

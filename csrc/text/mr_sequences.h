@@ -47,7 +47,8 @@ struct mr_sequences {
 /* Adds a sequence of 2 to MR_SEQUENCE_POSITIONS sets. Only the first and the last may have LF. */
 void mr_sequences_add(mr_sequences *sequences, const uint8_t *sets, size_t positions);
 
-/* Chooses the probes from a sample of the text, which may be empty. Must be called before the first search. */
+/* Chooses the pattern positions that a search tests first (the probes): those whose bytes are rarest in a sample of the
+ * text. The sample may be empty. Must be called before the first search. */
 void mr_sequences_tune(mr_sequences *sequences, mr_string sample);
 
 /* Finds the next match of any sequence in an mr_sequences; implements mr_finder.find. */
