@@ -131,8 +131,8 @@ def _compare_bytes(file: OpenFile, size: int, position: Position) -> Match:
 def _compare_text(file: OpenFile, codec: str, position: Position, *, is_untouched: bool) -> Match:
     """Compares the decompressed content of a file with the checksums and the offset of a position.
 
-    ``is_untouched`` is whether the file has exactly the position's mtime. Then only the first bytes of a large,
-    completely read file are compared.
+    ``is_untouched`` is whether the file has exactly the position's mtime. If so, a large file that was read to its end
+    is compared only by its first bytes.
     """
     text = DecompressedScanner(file, codec)
     head_size = position.file.head_bytes

@@ -58,7 +58,7 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
     messages: tuple[SourceRanges, ...] = ()
 
     def of_source(self, paths: Iterable[str | bytes]) -> Cut:
-        """Returns the cut of the source that follows these paths.
+        """Returns this cut (a stream's source offsets) restricted to the source that follows these paths.
 
         Raises:
             UsageError: the stream has no such source.
@@ -79,7 +79,7 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
         return self
 
     def _of_messages(self, inputs: tuple[str, ...]) -> Cut:
-        """Returns the cut of the message source with these URLs, or raises UsageError if the stream has none."""
+        """Returns the offsets of the message source with these URLs, or raises UsageError if the stream has none."""
         matching = tuple([ranges for ranges in self.messages if sorted(ranges.inputs) == sorted(inputs)])
         if not matching:
             urls = ", ".join([url for ranges in self.messages for url in ranges.inputs]) or "only files"
@@ -128,7 +128,7 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
 
 
 def find_logs(cut: Cut) -> list[dict[bytes, FileState]]:
-    """Returns the files of :meth:`Cut.find_files` grouped by log, each group in the order that the stream read it."""
+    """Returns the files that a stream had read, with the offset reached in each: one dict per log, in read order."""
     ordered = sorted([position for position in cut.files if position.offset], key=_order)
     located_files = [_find(position) for position in ordered]
     logs = list[dict[bytes, FileState]]()

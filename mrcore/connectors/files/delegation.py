@@ -163,7 +163,7 @@ class FilesProxy:
         self._send(FileOpened(lineage.origin, lineage.key))
 
     def writer(self, lineage: Lineage, device: int) -> Writer:
-        """Returns whether a process has the reader's current file open for writing, as far as is known."""
+        """Returns OPEN if a process has the reader's current file open for writing, NONE if not, or else UNKNOWN."""
         return self._writers.of(lineage.fd, device, self._watcher.was_closed(self._watches[lineage.origin]))
 
     def watch_renamed(self, lineage: Lineage, position: Position, handle: bytes) -> None:
