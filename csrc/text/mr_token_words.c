@@ -2,8 +2,9 @@
 #include "base/mr_cpu.h"
 #include "base/mr_key.h"
 
-/* Splits tokens [first, n) by length: short ones become prefix words, and `longer` gets the indices of the rest.
- * `short_count` is the number of short tokens before `first`. Returns the total number of short tokens. */
+/* Splits tokens [first, n) by length. A token of up to seven bytes is packed into an integer in `words` (mr_key.h), and
+ * `longer` gets the indices of the rest. `short_count` is the number of short tokens before `first`. Returns the total
+ * number of short tokens. */
 static inline size_t split_by_length(const uint8_t *text, const uint16_t *start, const uint16_t *end, size_t first,
                                      size_t n, size_t short_count, uint64_t *words, uint16_t *longer)
 {
@@ -62,6 +63,8 @@ MR_TARGET_AVX2 static inline __m256i load_four(const uint8_t *text, const uint16
     return _mm256_blend_epi32(_mm256_blend_epi32(first, second, 0x0C), _mm256_blend_epi32(third, fourth, 0xC0), 0xF0);
 }
 
+/* Splits n tokens by length, four at a time. A token of up to seven bytes is packed into an integer in `words`, its
+ * prefix word (mr_key.h), and `longer` gets the indices of the rest. Returns the number of short tokens. */
 MR_TARGET_AVX2 size_t mr_token_words_avx2(const uint8_t *text, const uint16_t *start, const uint16_t *end, size_t n,
                                           uint64_t *words, uint16_t *longer)
 {

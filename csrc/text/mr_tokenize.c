@@ -121,7 +121,7 @@ int mr_tokenize_is_token(mr_tokenizer tokenizer, uint8_t byte)
 size_t mr_tokenize_skip(mr_tokenize_fn tokenize, const uint8_t *text, size_t len)
 {
     mr_token_block block;
-    /* Most tokens end within a lane, so the steps grow from one lane to a whole block. */
+    /* Most tokens end within 64 bytes, so the steps start there and double up to a whole block. */
     size_t step = MR_LANE;
     for (size_t pos = 0; pos < len; pos += step, step = step < MR_TOKEN_BLOCK ? step * 2 : step) {
         block.inside = 1;

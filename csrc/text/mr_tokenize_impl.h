@@ -24,8 +24,7 @@ typedef uint64_t (*lane_mask_fn)(const uint8_t *lane);
  * 64. Each may store that many entries regardless of its result; MR_TOKEN_SLACK reserves the space. */
 typedef uint32_t (*lane_write_fn)(uint16_t *out, uint64_t bits, uint32_t base);
 
-/* Returns the token mask of fewer than 64 bytes. Copies them to a padded buffer, because the next page may be unmapped.
- */
+/* Returns the token mask of fewer than 64 bytes. Uses a padded copy, because the next page may be unmapped. */
 MR_INLINE uint64_t mask_of_rest(const uint8_t *text, size_t len, lane_mask_fn mask)
 {
     uint8_t lane[MR_LANE];
