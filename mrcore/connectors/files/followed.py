@@ -335,7 +335,10 @@ class FileFollower:
             skipping.report_uncommitted()
 
     def _advance_since(self) -> None:
-        """Advances the time up to which all logs have a position, once every partition of the last scan is open."""
+        """Advances ``_since_ns`` to the last scan, once every partition has opened a file.
+
+        Every log that existed at that time has a read position.
+        """
         if self._started_ns and all(partition.key is not None for partition in self._active.partitions.values()):
             self._since_ns = max(self._since_ns, self._first_scan.time_ns, self._started_ns - SLACK_NS)
 
@@ -447,7 +450,10 @@ class FileFollower:
         return partitions
 
     def _begin_rotated_away(self, vanished_files: list[Finished], listed: list[ListedFile]) -> list[Partition]:
-        """Creates and returns partitions for finished logs that grew and were rotated, leaving their path empty."""
+        """Creates and returns partitions for logs that were read to their end, then grew and were rotated away.
+
+        Only logs whose original path has no new file are handled here.
+        """
         partitions = list[Partition]()
         listed_paths = {entry.place[1] for entry in listed} if vanished_files else set()
         for file in vanished_files:

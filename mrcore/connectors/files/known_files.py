@@ -270,7 +270,10 @@ class KnownFiles:
         return [place for place in new_places if self._unread[place] >= mark.listed_before_ns]
 
     def _advance(self) -> None:
-        """Advances the high-water mark past all started files, and stops persisting the end positions it covers."""
+        """Advances the high-water mark, which summarizes the started files by ctime and name.
+
+        Older files that the mark covers then no longer have their end positions persisted.
+        """
         mark = self._mark
         while self._rounds:
             current = self._rounds[0]
