@@ -63,7 +63,7 @@ static inline int mr_layout_is_leaf(const mr_layout *layout)
     return layout->kind < MR_LAYOUT_LIST;
 }
 
-/* Sets *type to the column type for leaves of this layout, provided that their values fit in 64 bits. Returns 0 if
+/* Sets *type to the column type for scalars of this layout, provided that their values fit in 64 bits. Returns 0 if
  * there is no such type. */
 int mr_layout_type(const mr_layout *layout, mr_type *type);
 
@@ -134,7 +134,7 @@ static inline int mr_cell_fits(const mr_layout *layout, mr_string cell)
     return layout->kind != MR_LAYOUT_NULL && (!layout->width || cell.size == layout->width);
 }
 
-/* Returns the signed int in a leaf of 1, 2, 4 or 8 bytes. */
+/* Decodes a signed int of 1, 2, 4 or 8 bytes. */
 static inline int64_t mr_cell_int(mr_string leaf)
 {
     int64_t value64;
@@ -155,17 +155,16 @@ static inline int64_t mr_cell_int(mr_string leaf)
     }
 }
 
-/* Returns the unsigned int in a leaf of 1, 2, 4 or 8 bytes. */
+/* Decodes an unsigned int of 1, 2, 4 or 8 bytes. */
 static inline uint64_t mr_cell_uint(mr_string leaf)
 {
     return (uint64_t)mr_cell_int(leaf) & UINT64_MAX >> (64 - 8 * leaf.size);
 }
 
-/* Returns the floating-point number in a leaf of 2, 4 or 8 bytes. */
+/* Decodes a floating-point number of 2, 4 or 8 bytes. */
 double mr_cell_float(mr_string leaf);
 
-/* Converts a date leaf to days, or a timestamp leaf to microseconds, rounding down. Returns 0 outside the years 1 to
- * 9999. */
+/* Decodes a date as days, or a timestamp as microseconds, rounding down. Returns 0 outside the years 1 to 9999. */
 int mr_cell_time(const mr_layout *layout, mr_string leaf, int64_t *count);
 
 /* ---- writing. These return 0 if the buffer is full; the caller then grows it and restarts the value. */
@@ -200,12 +199,12 @@ static inline int mr_room_put_byte(mr_room_left *out, uint8_t byte)
     return 1;
 }
 
-/* Finishes a member whose size prefix needs several bytes, moving its contents to fit. Returns 0 if the buffer is full.
- */
+/* Finishes a list element or struct field whose size prefix needs several bytes, moving its contents to fit. Returns 0
+ * if the buffer is full. */
 int mr_member_end_long(mr_room_left *out, uint8_t *start);
 
-/* Finishes a member by writing its size prefix. One byte was reserved for that at `start`, and the contents extend to
- * out->at. Returns 0 if the buffer is full. */
+/* Finishes a list element or struct field by writing its size prefix. One byte was reserved for that at `start`, and
+ * the contents extend to out->at. Returns 0 if the buffer is full. */
 static inline int mr_member_end(mr_room_left *out, uint8_t *start)
 {
     if (out->at - start >= 0x80)
@@ -214,7 +213,7 @@ static inline int mr_member_end(mr_room_left *out, uint8_t *start)
     return 1;
 }
 
-/* Appends an encoded value as a member, or a null if cell.at is NULL. Returns 0 if the buffer is full. */
+/* Appends an encoded value, or a null if cell.at is NULL, to a list or struct. Returns 0 if the buffer is full. */
 static inline int mr_member_put(mr_room_left *out, mr_string cell)
 {
     uint8_t *start = out->at;
@@ -260,8 +259,8 @@ static inline int mr_list_cell_begin(mr_room_left *out)
  * or 0 if that varies. */
 void mr_list_cell_end(mr_room_left *out, uint8_t *start, size_t count, uint32_t width);
 
-/* Finishes a list like mr_list_cell_end(), but counts the members itself. With `reversed`, also reverses their order.
- */
+/* Finishes the encoded list at `start`: counts its elements, writes its header, and packs it if possible. With
+ * `reversed`, also reverses their order. `width` is the element size, or 0 if that varies. */
 void mr_list_cell_finish(mr_room_left *out, uint8_t *start, uint32_t width, int reversed);
 
 #endif

@@ -25,8 +25,8 @@ INLINE int has_nulls(const mr_arrow_source *source, uint64_t first, uint64_t sto
     return 0;
 }
 
-/* Sets [*first, *stop) to the range of a list's elements or a string's bytes. Returns 0 unless it lies within `limit`.
- */
+/* Sets [*first, *stop) to the range of a list's elements or a string's bytes. Returns 0 if the range is reversed or
+ * ends after `limit`. */
 INLINE int find_range(const mr_arrow_source *source, uint64_t index, uint64_t limit, uint64_t *first, uint64_t *stop)
 {
     const uint64_t slot = source->offset + index;
@@ -195,8 +195,7 @@ static inline void set_bit(uint8_t *bits, uint64_t index)
     bits[index >> 3] |= (uint8_t)(1 << (index & 7));
 }
 
-/* Completes one value of an Arrow array: updates the counts and, with `fills`, writes its validity bit and end offset.
- */
+/* Ends one value of an Arrow array: updates the counts and, with `fills`, writes its validity bit and end offset. */
 INLINE void end_value(const mr_layout *layout, mr_arrow_target *target, int is_valid, int fills)
 {
     if (fills && is_valid && target->valid)
@@ -212,8 +211,8 @@ INLINE void end_value(const mr_layout *layout, mr_arrow_target *target, int is_v
         memcpy(target->values + target->length * sizeof(uint32_t), &(uint32_t){(uint32_t)end}, sizeof(uint32_t));
 }
 
-/* Appends a null or, with `is_valid`, a zero value. Children always get zero values, because they may not be nullable.
- */
+/* Appends a null or, with `is_valid`, a zero value to an Arrow array. Its child arrays always get zero values, because
+ * they may not be nullable. */
 static void add_empty(const mr_layout *layout, mr_arrow_target *target, int is_valid, int fills)
 {
     if (layout->kind == MR_LAYOUT_LIST) {

@@ -49,8 +49,7 @@ typedef struct {
     int has_exponent;
 } decimal;
 
-/* Parses the text of a valid float exactly, ignoring its sign. Sets is_too_long beyond DIGITS_MAX significant digits.
- */
+/* Parses a valid float exactly, ignoring its sign. Sets is_too_long beyond DIGITS_MAX significant digits. */
 static decimal read_decimal(mr_string text)
 {
     decimal number = {0};

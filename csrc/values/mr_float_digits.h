@@ -11,8 +11,7 @@
 
 #define MR_FLOAT_DIGITS_KEPT 15 /* a text of at most this many bytes never loses a digit */
 
-/* Returns whether parsing `text` as a float lost digits. `value` must be the result of a successful mr_float64_parse().
- */
+/* Returns whether parsing `text` as a float lost digits. `value` must come from a successful mr_float64_parse(). */
 int mr_float_loses_digits(mr_string text, double value);
 
 #endif

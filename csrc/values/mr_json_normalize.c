@@ -119,7 +119,7 @@ static mr_status copy_number(parser *p)
         p->at = *digits == '0' ? digits : p->at; /* -0 becomes 0 */
         return copy(p, (size_t)(cursor - p->at));
     } else if (cursor - digits <= EXACT_DIGITS + 1 && (cursor[-1] != '0' || cursor == point + 2)) {
-        /* Its canonical form has an exponent. */
+        /* The canonical form of a number below 0.0001 has an exponent, so such a number cannot be copied. */
         const int is_tiny = *digits == '0' && cursor - point > 4 && !memcmp(point, ".0000", 5);
         if (!is_tiny)
             return copy(p, (size_t)(cursor - p->at));
