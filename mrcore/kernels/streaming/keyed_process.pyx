@@ -524,7 +524,10 @@ cdef class KeyedCalls:
         return self.sample_state_size(key)
 
     cdef int process_wake_up(self, const uint8_t *wake_up, size_t size) except -1:
-        """Fires a key's due timers, unless the wake-up is stale. ``wake_up`` is the record key of the event."""
+        """Handles a wake-up, the event that is scheduled for a key's earliest timer, by firing the due timers.
+
+        ``wake_up`` is the record key of the event. It is ignored if the key's wake-up has been rescheduled since.
+        """
         cdef const uint8_t *encoded = wake_up + WORD + 1
         cdef int64_t time = get_time(wake_up)
         cdef Key key = self.cached_key(_c.mr_hash_xxh3(encoded, size - WORD - 1, 0), encoded, size - WORD - 1)
@@ -560,7 +563,11 @@ cdef class KeyedCalls:
         return 0
 
     cdef int schedule_wake_up(self, Key key, int64_t time) except -1:
-        """Creates a key's wake-up event: in ``due`` if it is before ``limit``, and otherwise in ``wake_ups``."""
+        """Schedules the event that fires a key's timers at ``time``.
+
+        If the event sorts before ``limit``, it belongs to the current block of events, and goes to the heap ``due``.
+        Otherwise it goes to ``wake_ups``, for a later block.
+        """
         cdef size_t size = WORD + 1 + len(key.encoded)
         cdef bytes wake_up = PyBytes_FromStringAndSize(NULL, size)
         cdef uint8_t *out = put_time(<uint8_t *>PyBytes_AS_STRING(wake_up), time)

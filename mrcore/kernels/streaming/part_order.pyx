@@ -55,7 +55,9 @@ def column_keys(list by not None, Py_ssize_t descending, Columns batch not None)
 
 
 def key_records(list keys not None, uint8_t part, bytes greatest not None):
-    """Encodes keys as records whose value is ``part``. Returns the records, and the updated ``greatest`` key.
+    """Encodes the sort keys of one output part's rows as records whose value is the part number.
+
+    Returns the records, and the greatest key so far, to pass as ``greatest`` in the next call.
 
     A key that is less than an earlier key is replaced by that key, so that its row keeps its position. This happens
     only among tied events, which state from an earlier release may contain.
