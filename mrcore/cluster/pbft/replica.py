@@ -103,7 +103,7 @@ class PbftReplica:
         self._load(kept)
         self.due_ns = now_ns
 
-    # ---- events ------ --------------------------------------------------------------------------------
+    # ---- events --------------------------------------------------------------------------------------
 
     def receive(self, message: Message, now_ns: int) -> list[Action]:
         """Handles a replica's message. It is signed, so the transport need not authenticate the sender."""
@@ -183,7 +183,7 @@ class PbftReplica:
                     requests.add(request)
 
     def _record_in_slot(self, message: Message) -> None:
-        """Records a PRE_PREPARE, PREPARE or COMMIT in its slot, and casts any vote that it enables."""
+        """Records a PRE_PREPARE, PREPARE or COMMIT under its sequence number, and casts any vote that it enables."""
         slot = self.slots.make(message.sequence)
         if slot is None:
             return
@@ -194,7 +194,10 @@ class PbftReplica:
         self.advance(slot)
 
     def advance(self, slot: Slot) -> None:
-        """Casts the votes that a slot now allows: PREPARE for an acceptable batch, and COMMIT once it is prepared."""
+        """Casts the votes that are now possible for one sequence number (slot) of the log.
+
+        These are PREPARE for an acceptable batch, and COMMIT once a quorum has accepted it.
+        """
         view = self.views.view
         if self.views.is_active and slot.sequence <= self.slots.high:
             digest = slot.digest_in(view) or self._accept(slot)
@@ -365,7 +368,11 @@ class PbftReplica:
             self.outbox.vote(signed_message(Kind.COMMIT, slot.prepared[0], slot.sequence, slot.prepared[1]))
 
     def _take_actions(self) -> list[Action]:
-        """Counts own durable votes, executes and proposes until nothing changes, then returns the queued actions."""
+        """Does all work that is now possible, and returns the queued actions.
+
+        It counts this replica's own votes that have become durable, executes committed batches, and proposes new ones,
+        until no vote is ready.
+        """
         while True:
             own_vote = self.outbox.take_own()
             if own_vote is not None:

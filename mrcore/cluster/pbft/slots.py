@@ -66,7 +66,11 @@ class Slot:
         return next((digest for digest, voted_view in self.pre_prepared.items() if voted_view == view), None)
 
     def propose(self, message: Message, view: int) -> None:
-        """Stores a PRE_PREPARE. The first for the current view wins; one for a later view only fills a vacancy."""
+        """Stores a PRE_PREPARE as the proposal for this sequence number, unless the stored one takes precedence.
+
+        ``view`` is the current view. A stored proposal of an earlier view is always replaced, and one of the current
+        view never. One of a later view is replaced only by a proposal of the current view.
+        """
         old = self.proposal
         if old is None or old.view < view or (message.view == view and old.view > view):
             self.proposal = message

@@ -111,7 +111,11 @@ class States:
         )
 
     def lend(self, digest: bytes, to: int) -> bytes | None:
-        """Returns a piece for replica ``to``. Requesting a checkpoint's root pins it until that replica catches up."""
+        """Returns the checkpoint chunk with this digest for replica ``to``, or None.
+
+        If the digest identifies a whole checkpoint, its list of chunks is returned, and the checkpoint is kept until
+        that replica has caught up.
+        """
         requested_sequences = [sequence for sequence, checkpoint in self.held.items() if checkpoint.root == digest]
         if requested_sequences:
             self._pinned_by_replica[to] = requested_sequences[-1]

@@ -176,7 +176,7 @@ class Views:
             replica.outbox.vote(message)
 
     def hear_new_view(self, message: Message) -> None:
-        """Enters the view of a NEW_VIEW, if its decision follows from the view changes that it contains."""
+        """Enters the view of a NEW_VIEW, if its checkpoint and batches follow from the view changes in it."""
         config = self._replica.config
         if message.sender == self._replica.me:
             self._new_view = message  # it is durable now, so it may be resent to other replicas
@@ -193,7 +193,10 @@ class Views:
             self.leave(self.view + 1)  # the view's primary is faulty
 
     def _decide(self, messages: Sequence[Message], view: int) -> Decision | None:
-        """Verifies VIEW_CHANGE messages and returns their decision, or None if they are invalid or too few."""
+        """Verifies VIEW_CHANGE messages, and returns the checkpoint and batches that the new view starts with.
+
+        Returns None if the messages are invalid or too few.
+        """
         config = self._replica.config
         changes = {}
         for message in messages:
