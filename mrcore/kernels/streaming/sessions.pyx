@@ -70,7 +70,10 @@ cdef class Pieces:
         self.number = (task << TASK_BITS) + row
 
     def run(self, Columns columns not None):
-        """Returns the kept columns of a batch, followed by :data:`ADDED`. The result is valid until the next call."""
+        """Returns the kept columns of a batch, followed by the columns that group its rows into partial sessions.
+
+        These columns are listed in :data:`ADDED`. The result is valid until the next call.
+        """
         cdef size_t index, column, count = len(self.kept_columns)
         cdef _c.mr_column *added_columns = &self.storage.column[count]
         cdef _c.mr_piece_columns outputs = _c.mr_piece_columns(
@@ -223,7 +226,10 @@ cdef class SessionWriter:
                 return False
 
     def finish(self, SortBuffer buffer not None):
-        """Adds the remaining sessions after the last block. Returns and raises as :meth:`read` does."""
+        """Adds the remaining sessions to ``buffer`` after the last block. Raises the same errors as :meth:`read`.
+
+        Returns False if the buffer is full. The caller must then spill and clear it, and repeat the call.
+        """
         cdef _c.mr_status status
         while True:
             with nogil:
@@ -234,9 +240,9 @@ cdef class SessionWriter:
                 return False
 
     cdef bint handle_status(self, _c.mr_status status, SortBuffer buffer) except -1:
-        """Returns True for MR_OK.
+        """Returns whether the C writer has finished, given the status that it returned.
 
-        For MR_NEED_ROOM, grows the C writer's buffers and returns False. Otherwise raises.
+        For MR_NEED_ROOM, grows the writer's buffers and returns False. Any other failure raises.
         """
         if status == _c.MR_OK:
             return True
@@ -309,7 +315,11 @@ cdef class KeptSessions(SessionWriter):
         self.writer.sessions.grace = grace
 
     cdef int select_output_states(self) except -1:
-        """Selects the aggregate states of emitted sessions, adding those of :data:`PANES` if panes are enabled."""
+        """Selects the aggregate states of emitted sessions.
+
+        If results may be updated, two string states are added (:data:`PANES`): whether the result is early, on time or
+        late, and the windows that it supersedes.
+        """
         cdef mr_state *state
         cdef size_t index
         cdef int kind, type

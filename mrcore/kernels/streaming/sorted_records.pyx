@@ -26,7 +26,7 @@ cdef int raise_corrupt_record() except -1:
 # ---- sorting
 
 cdef inline bint is_before(const Entry *a, const Entry *b) noexcept nogil:
-    """Returns whether the key of ``a`` is less than that of ``b``. Whole keys are read only if the words tie."""
+    """Returns whether the key of ``a`` is less than that of ``b``, comparing their cached eight key bytes first."""
     cdef Record first, second
     if a.word != b.word:
         return a.word < b.word
