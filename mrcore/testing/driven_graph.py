@@ -77,7 +77,11 @@ class DrivenGraph:
             fed.feed.finish()
 
     def close(self, watermark: int, latest: dict[int, int], *, is_early: bool = False, is_prompt: bool = False) -> None:
-        """Ends an epoch. With ``is_prompt``, late rows of sessions do not wait until the watermark moves again."""
+        """Ends an epoch at the given watermark, so that the operators emit the results that are due.
+
+        With ``is_early``, open windows and ``changes()`` also emit their current results. With ``is_prompt``, session
+        windows process late rows now, instead of when the watermark next moves.
+        """
         self._epoch += 1
         operators = self.operators
         for operator in operators.stateful.values():
@@ -104,7 +108,11 @@ def _emits_changes(operator: Stateful) -> bool:
 
 
 def _run_with_panes(functions: ResultFunctions, results: list[Any], row: dict[str, Any]) -> tuple[()]:
-    """Runs the result functions on a row, and adds to their results the pane columns that a sink would write."""
+    """Runs the user functions on a window's result row, and copies its pane columns to each of their results.
+
+    The pane columns, such as ``pane``, say which firing of the window the row comes from. The functions do not see
+    them, but a sink would write them.
+    """
     panes = {name: row.pop(name) for name in functions.panes}
     count = len(results)
     functions.run(row)

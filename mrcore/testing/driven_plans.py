@@ -93,7 +93,10 @@ def driven_plan(plan: Node, timing: Timing) -> Node:
 
 
 def late_plan(windows: Node, next_row: Callable[[Any], Any]) -> Node | None:
-    """Returns a plan that emits the rows that are late for a window node, or None unless it follows a source.
+    """Returns a plan that emits the rows that arrive too late for a window node.
+
+    Returns None if the windows are not fed by a test source through row-by-row steps only. Windows other than sessions
+    also need known input columns.
 
     Args:
         next_row: returns a recorded input row by its number, so that no user function runs twice.
@@ -111,7 +114,7 @@ def late_plan(windows: Node, next_row: Callable[[Any], Any]) -> Node | None:
 
 
 def steps_before_windows(windows: Node) -> list[Node]:
-    """Returns the steps between ``with_time()`` and a window node, or an empty list unless all are expressions."""
+    """Returns the steps between ``with_time()`` and a window node if all are expression steps, else no steps."""
     steps, clocked = steps_above(windows.inputs[0])
     are_expressions = all(isinstance(step, EXPRESSION_STEPS) for step in steps)
     return steps if isinstance(clocked, nodes.Clocked) and are_expressions else []

@@ -101,7 +101,7 @@ class RaftNode:
         self._reset_election_timer()
         self.due_ns = self._election_ns
 
-    # ---- events ------ -------------------------------------------------------------------------------
+    # ---- events --------------------------------------------------------------------------------------
 
     def receive(self, sender: str, message: Message, now_ns: int) -> list[Action]:
         """Handles a message from another node and returns the actions to perform."""
