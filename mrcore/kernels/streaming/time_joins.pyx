@@ -286,7 +286,7 @@ cdef class KeptRows:
         del self.slices[0]
 
     cpdef advance(self, int64_t time):
-        """Drops the slices whose rows cannot match any event at or after ``time``."""
+        """Drops the slices (tables of rows for a span of time) that cannot match any event at or after ``time``."""
         self.expired = max(self.expired, INT64_MAX if time == INT64_MAX else add_time(time, -self.keep))
         while self.slices and (<Slice>self.slices[0]).last_time < self.expired:
             del self.slices[0]
@@ -303,7 +303,7 @@ cdef class KeptRows:
         return size
 
     cdef int make_room(self, KeptRows other) except -1:
-        """Spills from the larger side of the join, until both sides have enough memory to fill a new slice."""
+        """Spills from the larger side of the join, until each side has memory for one more slice (table of rows)."""
         cdef size_t budget = self.memory - self.slice_max() + other.memory - other.slice_max()
         while self.memory_used() + other.memory_used() > budget:
             if self.memory_used() >= other.memory_used():
@@ -524,7 +524,11 @@ cdef class IntervalJoin:
                                event.row_size)
 
     cdef int check_for_match(self) except -1:
-        """Handles a check event: emits its row alone if it has no match, or with ``keeps_matched`` if it has one."""
+        """Checks whether the current event's row has a match, now that all rows that could match it have arrived.
+
+        An unmatched row is emitted with nulls for the other side. With ``keeps_matched``, only a matched row is emitted
+        in that way.
+        """
         cdef Event *event = &self.event
         cdef bint is_left = event.kind == PARTNER_CHECK
         # The check was delayed until the last possible match. Recover the row's own time.

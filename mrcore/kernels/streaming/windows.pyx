@@ -409,7 +409,9 @@ cdef class PaneAssigner:
         self.taken = Pages(_c.MR_BATCH * sizeof(uint32_t))
 
     def run(self, Columns columns not None):
-        """Yields ``(pane start, rows)`` for each recent pane, newest first, and then ``(None, remaining rows)``.
+        """Splits a batch by pane, a time slice of windows.
+
+        Yields ``(pane start, rows)`` for each recent pane, newest first, and then ``(None, remaining rows)``.
 
         The remaining rows, if any, are in older panes or late for one of their windows, and keep all their columns.
         Each batch is valid until the next one.
