@@ -182,7 +182,10 @@ class StreamDriver:
             self._watermarks.advance(_partition_name(number), clock.watermark)
 
     def _record_if_late(self, source: int, partition: int, row: dict[str, Any], times: tuple[int, ...]) -> None:
-        """Records the row just fed if it is late or has no time. ``times`` is its clock's state before the row."""
+        """Adds the row just fed to the late rows if it came too late or has no event time.
+
+        ``times`` is the state of its partition's event-time clock before the row.
+        """
         dedup_counters = self._graph.operators.entries[source].counters()  # for distinct(within=)
         if row[TIME] is None or dedup_counters.get("rows_late"):
             self._late.append(visible(row))
@@ -258,7 +261,10 @@ class StreamDriver:
         return [result for _, row in ordered for result in self._results_of_window(row)]
 
     def _results_of_window(self, row: dict[str, Any]) -> list[dict[str, Any]]:
-        """Applies the steps after the aggregation to a window's row, and returns the results with pane columns."""
+        """Applies the steps after the aggregation to a window's row, and returns the resulting rows.
+
+        Each gets the column ``pane`` (early, on time or late), and for a session that has grown, ``replaces``.
+        """
         panes: dict[str, Any] = {"pane": row.pop("pane", "on_time")}
         if replaced := row.pop("replaces", None) if self._has_sessions else None:
             panes["replaces"] = [tuple(map(datetime.datetime.fromisoformat, bounds)) for bounds in replaced]

@@ -36,7 +36,7 @@ class ChargedRightly(ModelLaw):
         self._attempts_max: dict[str, int] = {}
 
     def on_answered(self, event: events.Event, actions: Sequence[Action], now_ns: int) -> None:
-        """Checks that the event justifies each failure that the scheduler charged to a task."""
+        """Checks that the event justifies each failure that the scheduler counted against a task's retry limit."""
         if isinstance(event, events.AttemptFailed) and event.failure in (
             FailureClass.BAD_INPUT,
             FailureClass.DISK_FULL,
@@ -73,7 +73,7 @@ class ChargedRightly(ModelLaw):
             )
 
     def on_record_durable(self, record: Record) -> None:
-        """Counts charges, and checks the reason for which a job failed."""
+        """Tracks the failures counted against each task, and checks that skipped records and failed jobs had cause."""
         if isinstance(record, JobAdmitted | OptionsChanged):
             self._attempts_max[record.job] = record.options.attempts_max
         elif isinstance(record, AttemptCharged):

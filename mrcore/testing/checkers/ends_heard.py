@@ -29,7 +29,11 @@ class EndsHeard(ModelLaw):
             self._begun[run.attempt] = process
 
     def on_run_ended(self, run: ActiveAttempt, event: events.Event) -> None:
-        """Checks that an attempt deemed vanished is still running, or that its worker will resend the outcome."""
+        """Checks that a worker with a valid lease has not forgotten an attempt that the scheduler gave up on.
+
+        The scheduler does so when heartbeats no longer list the attempt. The worker must then still be running it, or
+        have its outcome to resend.
+        """
         is_vanished = isinstance(event, events.HeartbeatReceived) and not run.is_stopping
         process = self._begun.get(run.id) if is_vanished else None
         holds_lease = process is not None and process.alive and process.generation == run.worker.generation
