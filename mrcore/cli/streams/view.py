@@ -150,7 +150,10 @@ def _lines_of(facts: ViewFacts) -> list[tuple[str, str]]:
 
 
 def _as_of(as_of: ViewAsOf) -> str:
-    """Formats how current a view is: its version, cut, epoch and watermark, where known."""
+    """Formats how current a view is: its version, cut, epoch and watermark, where known.
+
+    The cut is the last stream epoch that the view's batch result includes.
+    """
     fields = {"version": as_of.version, "cut": as_of.cut, "epoch": as_of.epoch, "watermark": as_of.watermark}
     return ", ".join([f"{name} {value}" for name, value in fields.items() if value is not None])
 
@@ -160,7 +163,7 @@ def _format_key_count(parts: ViewParts | None) -> str:
 
 
 def _parts(parts: ViewParts | None) -> str:
-    """Formats the key count, file count and size of a view's batch or live part."""
+    """Formats the key count, file count and size of one part of a view: its batch result, or its stream's updates."""
     from mrcore.cli.streams.stream_lines import counted
 
     if parts is None:

@@ -172,6 +172,7 @@ def _dataset_of_file(arguments: argparse.Namespace, folder: bytes) -> Dataset[An
 
 
 def _summary(result: ViewResult) -> str:
+    """Returns the line printed after a rebuild: the view's new version, its key count and its last epoch."""
     from mrcore.cli.streams.stream_lines import counted
 
     cut = "" if result.cut is None else f", up to epoch {result.cut}"

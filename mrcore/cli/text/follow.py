@@ -88,8 +88,8 @@ def run_stream(arguments: argparse.Namespace, make_sink: Callable[[bytes], Sink]
     """Runs a command as a stream until it is stopped, and returns the exit status.
 
     Args:
-        make_sink: builds the stream and returns its sink. It receives a path for spooling standard input, which is
-            empty with ``--state``.
+        make_sink: builds the stream and returns its sink. It receives a path at which to buffer standard input, or
+            ``b""`` with ``--state``.
     """
     from mrcore.dataflow.executors import Local
     from mrcore.dataflow.readers.followed_tables import stream_state
@@ -178,7 +178,7 @@ def _sink_of(keys: KeyExtraction, text: Node, arguments: argparse.Namespace) -> 
 
 
 def _server_sink_of(words: Node, arguments: argparse.Namespace) -> Sink:
-    """Returns the sink that writes changed counts to a topic or a table, keyed by word unless ``--output-key``."""
+    """Returns the sink that writes changed word counts to a topic or a table. The default key is the word."""
     from mrcore.cli.servers.datasets import server_sink
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.expr.expressions import col
