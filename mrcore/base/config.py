@@ -74,7 +74,7 @@ def split_count(
     *,
     is_grouped: bool = False,
 ) -> int:
-    """Returns the number of splits for an input: two per slot, if the size limits allow it.
+    """Returns the number of splits for an input: two per task slot, if the size limits allow it.
 
     The result is a multiple of ``slots``, unless the input is too small to give each slot a split of the minimum size.
 
@@ -86,7 +86,8 @@ def split_count(
     """
     if input_bytes < slots * (max_bytes if is_grouped else 2 * SECOND_WAVE * min_bytes):
         return max(1, min(slots, input_bytes // min_bytes))
-    # Use the fewest waves that cover the input, counting the last wave as 1/TAPER of a full one.
+    # A wave is one split per slot. Use the fewest waves that cover the input, counting the last as 1/TAPER of a full
+    # one.
     return slots * max(2, 1 - (slots * max_bytes - TAPER * input_bytes) // (TAPER * slots * max_bytes))
 
 

@@ -89,7 +89,10 @@ class Findings:
         _CURRENT.reset(self._tokens.pop())
 
     def add(self, kind: Kind, count: int, example: str | Callable[[], str], row: object = None) -> None:
-        """Adds ``count`` occurrences of a kind, and keeps its first example. See :func:`report` for the arguments."""
+        """Adds ``count`` occurrences of one kind of data problem, and keeps the kind's first example.
+
+        Consecutive reports of a kind for the same ``row`` count once. See :func:`report` for the arguments.
+        """
         if not (self._has_driver or kind.is_told or count):
             return
         if kind not in self._counts and len(self._counts) >= KINDS_MAX and kind.is_told:

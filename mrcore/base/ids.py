@@ -117,7 +117,7 @@ def step_name(number: int, repeat: int = 0) -> str:
 
 
 def job_of_step(name: str) -> str:
-    """Returns the driver's job to which a step on a cluster belongs: all but the last part of the step's name."""
+    """Returns the job name in the name of a step on a cluster: ``JOB`` for ``JOB-p0``."""
     return name.rpartition("-")[0] or name
 
 
