@@ -85,7 +85,7 @@ class FileTracker(Protocol):
         """Records that a partition's reader has opened a file."""
 
     def writer(self, lineage: Lineage, device: int) -> Writer:
-        """Returns whether a process has the reader's current file open for writing, as far as is known."""
+        """Returns OPEN if a process has the reader's current file open for writing, NONE if not, or else UNKNOWN."""
 
     def record_completed(self, lineage: Lineage, position: Position, changed_ns: int) -> None:
         """Records that a partition's reader has read a file to its end."""
@@ -475,7 +475,10 @@ class Lineage:
         )
 
     def _is_complete(self, offset: int, idle_for_s: float, now_s: float) -> bool:
-        """Whether a scanned file that still has its name is complete, and may stop holding back the watermark."""
+        """Whether a file found through a directory or pattern has been fully written, so that its partition can end.
+
+        The file must not have been renamed.
+        """
         assert self._file is not None
         rules = self._rules
         status = self._file.status()
