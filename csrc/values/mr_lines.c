@@ -14,7 +14,8 @@
 #define LONG_TEXT 64 /* from this many bytes on, memchr() is the faster way to find the next quote */
 #define NO_SLOT 255  /* in place of a slot's size: the field must be written directly to the output */
 
-/* Returns an upper bound for the size of a row of `count` columns, excluding strings that do not fit in a slot. */
+/* Returns an upper bound for the output size of a row of `count` columns, excluding the text of long or escaped
+ * strings. */
 static size_t row_overhead_max(const mr_lines_style *style, uint32_t count)
 {
     size_t size = 2 + (size_t)count * (VALUE_MAX + 5);
@@ -231,8 +232,8 @@ static uint8_t *put_field(uint8_t *out, const mr_lines_style *style, const mr_co
     return out + mr_float64_format(real, out);
 }
 
-/* Copies short CSV strings to fixed-size slots. A string that is empty, too long or needs quotes gets the size NO_SLOT.
- */
+/* Copies short CSV strings to fixed-size slots, and sets their sizes. A string that is empty, too long or needs quotes
+ * gets the size NO_SLOT, and is formatted later. */
 static void fill_csv_strings(const mr_string *strings, size_t n, const mr_lines_style *style, uint8_t *slots,
                              uint8_t *restrict sizes)
 {

@@ -21,8 +21,11 @@ typedef struct {
     const mr_string *before;  /* for JSON: the text before each column's value, such as ,"name": */
 } mr_lines_style;
 
-/* Writes rows [*next, rows) of a batch until `out` is full, and advances *next. After MR_NEED_FLUSH, consume out[0,
- * *written) and call again; if *written is 0, the next row alone needs *needed bytes. */
+/* Writes rows [*next, rows) of a batch until `out` is full, and advances *next.
+ *
+ * After MR_NEED_FLUSH, consume out[0, *written) and call again. If *written is 0, the next row alone needs *needed
+ * bytes.
+ */
 mr_status mr_lines_write(const mr_lines_style *style, const mr_column *columns, uint32_t count, size_t rows,
                          size_t *next, uint8_t *out, size_t capacity, size_t *written, size_t *needed);
 

@@ -60,7 +60,7 @@ mr_status mr_list_add(mr_text *text, mr_list_style style, mr_value value, uint64
     uint8_t *start = text->at + text->used, *end = put_value(value, style, start);
     *end++ = SEPARATOR;
     size_t size = (size_t)(end - start);
-    /* If times * size is too large, this request remains, and cannot be satisfied. */
+    /* If times * size is too large, the caller sees this capacity request, which no allocation can satisfy. */
     text->want = SIZE_MAX / 2;
     if (times > SIZE_MAX / 2 / size || !mr_text_has_room(text, times * size))
         return MR_NEED_ROOM;

@@ -20,8 +20,7 @@ typedef struct {
     mr_string text;
 } mr_value;
 
-/* How to write NaN and infinities: as null, because JSON lacks them, or by the names that Python's json module reads.
- */
+/* How to write NaN and infinities: as null, because JSON lacks them, or by the names in Python's json module. */
 typedef enum { MR_LIST_NULLS = 0, MR_LIST_NAMES = 1 } mr_list_style;
 
 /* Returns whether `extra` more bytes fit, and sets text->want to the capacity that they need. */

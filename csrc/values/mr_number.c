@@ -22,8 +22,7 @@ const uint16_t mr_number_pairs[8] = {2561, 2561, 2561, 2561, 2561, 2561, 2561, 2
 
 /* ---- int64 ------------------------------------------------------------------------------- */
 
-/* Appends the leading digits of [cursor, end) to the decimal number *value, modulo 2^64. Returns the end of the digits.
- */
+/* Appends the leading digits of [cursor, end) to the decimal number *value, modulo 2^64. Returns their end. */
 static const uint8_t *read_digits(const uint8_t *cursor, const uint8_t *end, uint64_t *value)
 {
     uint64_t sum = *value;

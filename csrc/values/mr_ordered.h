@@ -30,8 +30,7 @@
 
 #define MR_ORDERED_SIGN ((uint64_t)1 << 63)
 
-/* Maps the bits of a double to an unsigned integer with the same sort order. -0.0 equals 0.0, and all NaNs sort last.
- */
+/* Maps the bits of a double to an unsigned integer with the same sort order. -0.0 equals 0.0, and NaNs sort last. */
 static inline uint64_t mr_ordered_of_float(uint64_t bits)
 {
     if ((bits & ~MR_ORDERED_SIGN) > (uint64_t)0x7FF << 52)
@@ -62,7 +61,8 @@ static inline uint64_t mr_ordered_int_rest(int64_t value, unsigned size)
     return size ? rest << (64 - 8 * size) : 0;
 }
 
-/* Returns the prefix word (mr_key.h) of a key that is one int. It holds the whole key if size < MR_WORD_BYTES. */
+/* Returns the first seven bytes of an int's normalized key, packed with a length byte into a sortable integer
+ * (mr_key.h). `size` is the bytes of the int's magnitude. The result holds the whole key if size < MR_WORD_BYTES. */
 static inline uint64_t mr_ordered_int_word(int64_t value, unsigned size)
 {
     uint64_t first = value < 0 ? MR_ORDERED_INT - size : MR_ORDERED_INT + size;
