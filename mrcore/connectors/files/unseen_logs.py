@@ -139,7 +139,10 @@ class UnseenLogs:
         return sorted(log for log in logs if has_log_name(log) and not os.path.lexists(log))
 
     def _has_owner(self, path: bytes, folder: bytes, stem_size: int) -> bool:
-        """Whether ``path`` may be a rotation of a known log in ``folder`` whose stem is longer than ``stem_size``."""
+        """Whether ``path`` may be a rotated file of a known log in ``folder``.
+
+        Only logs whose name without extension is longer than ``stem_size`` count.
+        """
         name = os.path.basename(path)
         logs = [log for log in self._logs.get(folder, []) if name.startswith(stem_of(log))]
         return any(rotated_file(log, path) is not None for log in logs if len(stem_of(log)) > stem_size)

@@ -47,7 +47,9 @@ class WriterDetector:
         self._next_scan_s = -math.inf
 
     def of(self, fd: int, device: int, was_closed: bool | None = None) -> Writer:
-        """Returns whether a process has a file open for writing, given a read-only descriptor of it.
+        """Returns OPEN if a process has a file open for writing, NONE if not, or else UNKNOWN.
+
+        ``fd`` is a read-only descriptor of the file.
 
         Args:
             was_closed: whether the last inotify event was a close rather than a write, or None if there was no event.
@@ -75,7 +77,7 @@ class WriterDetector:
 
 
 def try_lease(fd: int) -> Writer:
-    """Returns whether a file is open for writing, by trying to take a read lease and releasing it at once."""
+    """Detects a writer by briefly taking a read lease. Returns OPEN, NONE, or UNKNOWN if leases are unavailable."""
     try:
         # If a writer breaks the lease, the kernel signals us. SIGIO would end this process; SIGURG is ignored.
         fcntl.fcntl(fd, fcntl.F_SETSIG, signal.SIGURG)
