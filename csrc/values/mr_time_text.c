@@ -288,8 +288,7 @@ INLINE int take_am_pm(cursor *in, int *is_pm)
     return 1;
 }
 
-/* Parses the common form HH:MM:SS with one 8-byte load, without range checks. Returns 0 if the text has another form.
- */
+/* Parses the common format HH:MM:SS with one 8-byte load, without range checks. Returns 0 for any other text. */
 INLINE int take_hh_mm_ss(cursor *in, int *hour, int *minute, int *second)
 {
     uint64_t digits = 0;
