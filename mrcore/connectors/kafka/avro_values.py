@@ -65,6 +65,7 @@ def _time(count: int, schema: dict[str, Any], _: object) -> datetime.time:
 
 
 def _decimal(unscaled: bytes, schema: dict[str, Any], _: object) -> str:
+    """Returns an Avro decimal, given as a big-endian unscaled integer, as text such as ``12.50``."""
     if len(unscaled) > DECIMAL_BYTES_MAX:
         raise ValueError(f"a decimal of {len(unscaled):,} bytes")
     return format(decimal.Decimal(f"{int.from_bytes(unscaled, signed=True)}e-{schema['scale']}"), "f")

@@ -76,7 +76,7 @@ class Messages(NamedTuple):
         return Messages(self.first + start, *lists, errors, self.bytes_bound)
 
     def may_exceed(self, size: int) -> bool:
-        """Whether the :meth:`batch_size` of any message may exceed ``size``. It is much faster than computing them."""
+        """Whether any one message may need more than ``size`` bytes in a record batch, by a quick upper bound."""
         if 0 < self.bytes_bound < size - _FRAMING_BYTES_MAX:
             return False
         lengths = [max(map(len, filter(None, payloads)), default=0) for payloads in (self.keys, self.values)]
@@ -125,7 +125,11 @@ class MessageForm(NamedTuple):
         return self._of_csv(rows, types) if self.format == "csv" else self._of_elements(rows, types)
 
     def _of_json(self, rows: EpochRows, types: Mapping[str, str]) -> Iterator[Messages]:
-        """Yields batches of messages whose values are the rows' JSON without attribute columns, or one text column."""
+        """Yields batches of messages built from the rows' JSON.
+
+        A message's value is ``text_column`` if that is set. Otherwise it is the row's JSON without the internal columns
+        for the deletion flag, headers and timestamp.
+        """
         first = 0
         for piece in rows.json_lines():
             lines = split_lines(piece)
@@ -262,6 +266,7 @@ def _csv_rows(piece: bytes) -> list[bytes]:
 
 
 def _without_attributes(line: bytes, attributes: Sequence[str]) -> bytes:
+    """Returns a JSON line without the given internal columns (deletion flag, headers and timestamp)."""
     fields = msgspec.json.decode(line, type=_RawFields)
     for name in attributes:
         del fields[name]

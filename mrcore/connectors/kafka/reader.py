@@ -153,6 +153,10 @@ class KafkaReader(SourceReader):
             partition.is_caught_up = False
 
     def read(self, partition: str) -> Messages | ReadStatus:
+        """Returns a partition's next messages, or the reason why there are none.
+
+        It returns ``AT_END`` only if the broker has recently confirmed the partition's end offset.
+        """
         state = self._partitions[partition]
         if not state.waiting and state.is_out_of_range:
             return ReadStatus.OUT_OF_RANGE
