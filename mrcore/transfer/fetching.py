@@ -88,7 +88,7 @@ class FetchPolicy:
         return actions
 
     def _handle_connection_event(self, connection: Connection, event: Event) -> None:
-        # The first answer wins a hedged request, but a refusal does not: a rival may still have the file.
+        # The first answer wins a hedged request, but a refusal does not: another worker may still have the file.
         if isinstance(event, FileBegan | FileRefused) and not connection.requests[0].has_begun:
             if isinstance(event, FileRefused) and len(connection.requests[0].rivals) > 1:
                 return self._withdraw_from_hedge(connection)
@@ -116,7 +116,10 @@ class FetchPolicy:
     # ---- files -----------------------------------------------------------------------------
 
     def _add(self, source: Input) -> None:
-        """Adds a requested file, or updates its holders. A lost file, or another attempt's output, starts over."""
+        """Adds a requested file, or updates the list of workers that hold it.
+
+        The fetch starts over if the file was reported as lost, or if ``source`` comes from another attempt of the task.
+        """
         assert source.places and all(place.addresses for place in source.places), source
         for place in source.places:
             self._scheduler.holders.setdefault(place.holder, Holder(place.holder)).update_addresses(place.addresses)
@@ -180,6 +183,7 @@ class FetchPolicy:
             self._lose(file, reason, holder)
 
     def _lose(self, file: File, reason: LossReason, holder: Holder) -> None:
+        """Gives up fetching a file: discards its partial data, and reports it as lost."""
         file.leave_queue()
         self._discard(file)
         file.state = FileState.LOST
@@ -196,7 +200,10 @@ class FetchPolicy:
     # ---- answers ---------------------------------------------------------------------------
 
     def _withdraw_from_hedge(self, connection: Connection) -> None:
-        """Closes a connection whose holder lacks the first file of a hedged request, leaving it to the rivals."""
+        """Closes a connection whose worker cannot serve the first file of a hedged request.
+
+        The request continues on the connections to the other workers that were asked.
+        """
         file = connection.requests[0].files[0]
         file.holders = [name for name in file.holders if name != connection.holder.name]
         self._scheduler.close(connection)

@@ -45,7 +45,7 @@ class Content(NamedTuple):
     pieces: Sequence[Piece]
 
     def cut(self, offset: int, size: int) -> Iterator[Piece]:
-        """Yields the pieces, trimmed, that cover ``size`` bytes of the content from ``offset`` on."""
+        """Yields the literal bytes and (offset, size) file ranges that make up ``size`` bytes from ``offset`` on."""
         for piece in self.pieces:
             piece_size = len(piece) if isinstance(piece, bytes) else piece[1]
             start = min(offset, piece_size)
@@ -69,7 +69,7 @@ class Proofs:
         self._lock = threading.Lock()
 
     def get(self, path: bytes, partition: int) -> bytes:
-        """Returns the proof of a slice in wire format: the number of digests, followed by the digests.
+        """Returns the digests that prove that a partition belongs to a run file, preceded by their number.
 
         Raises:
             InputError: the file cannot be read any more.
@@ -122,7 +122,7 @@ class ServedFile:
         return self._content
 
     def prove(self, partition: int) -> bytes:
-        """Returns the proof of the open slice in wire format; see :class:`Proofs`."""
+        """Returns the digests that prove that a partition belongs to the open run file, preceded by their number."""
         return self._proofs.get(self._path, partition)
 
     def _open_whole(self, path: bytes) -> Content:
@@ -133,6 +133,7 @@ class ServedFile:
         return Content(fd, size, ((0, size),))
 
     def _open_slice(self, path: bytes, partition: int, keys: Keys | None) -> Content:
+        """Opens a run file, and returns the content that presents one of its partitions as a complete run file."""
         reader = self._stack.enter_context(RunReader(path))
         run_slice = slice_of(reader, partition, keys)
         return Content(reader.fileno(), run_slice.size, (run_slice.head, *run_slice.ranges, run_slice.tail))
