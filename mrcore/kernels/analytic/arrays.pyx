@@ -236,7 +236,7 @@ cdef class ArrayReader:
         self.joined = Columns([*[types[column] for column in self.carried], *self.own.types])
 
     def read(self, size_t first, size_t rows, Columns batch=None):
-        """Returns the carried columns of ``batch``, followed by the arrays' rows ``[first, first + rows)``.
+        """Returns the pass-through columns of ``batch``, followed by the arrays' rows ``[first, first + rows)``.
 
         ``batch`` must have ``rows`` rows too.
         """
@@ -247,7 +247,7 @@ cdef class ArrayReader:
         return self.fill(batch, first, NULL, rows)
 
     cdef Columns fill(self, Columns batch, size_t first, const uint64_t *positions, size_t rows):
-        """Returns the carried columns of ``batch``, followed by the arrays' rows at ``positions``.
+        """Returns the pass-through columns of ``batch``, followed by the arrays' rows at ``positions``.
 
         If ``positions`` is NULL, reads consecutive rows starting at ``first``.
         """

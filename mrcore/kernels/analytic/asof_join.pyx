@@ -71,7 +71,7 @@ cdef class AsofJoin:
             self.asof.tolerance = tolerance
 
     def run(self, Columns batch not None):
-        """Returns the batch's carried columns, followed by the columns of each row's match, or nulls if it has none.
+        """Returns the batch's pass-through columns, followed by those of each row's match, or nulls if it has none.
 
         The result is valid until the next call.
         """

@@ -69,7 +69,7 @@ def evaluate(
         over.scratch = <uint64_t *>scratch.address
     cdef Array result = Array(partitions.workspace, result_type(function, argument.type if argument else "int"), rows)
     result.add_nulls(False)
-    # Sums of wide numbers are new strings. Other text results point into the argument's text.
+    # Sums of 128-bit numbers are stored as new byte strings. Other text results point into the argument's text.
     if is_wide and function.endswith("sum"):
         result.reserve_text(rows * (_c.MR_ARRAY_SIZE_BYTES + _c.MR_WIDE_BYTES))
     elif _c.mr_type_is_text(result.array.type):
