@@ -40,7 +40,7 @@ def encode_specs(specs: Sequence[TaskSpec]) -> tuple[list[bytes], tuple[bytes, .
 
 
 def decode_with_values(spec: bytes, values: Sequence[bytes]) -> TaskSpec:
-    """Returns a spec that :func:`encode_specs` has encoded.
+    """Decodes a task spec, replacing its references with the large values that the step's tasks share.
 
     Raises:
         msgspec.DecodeError, IndexError: the bytes are not a spec, or the spec belongs to another step.
@@ -69,6 +69,7 @@ class _ValueTable:
         return self._replacements[id(value)]
 
     def _replace(self, value: tuple[object, ...] | bytes | msgspec.Struct, depth: int) -> object:
+        """Returns a table reference for a long tuple or byte string. Recurses into structs and short tuples."""
         if isinstance(value, msgspec.Struct):
             fields = {name: self.with_references(getattr(value, name), depth + 1) for name in value.__struct_fields__}
             return msgspec.structs.replace(value, **fields)

@@ -165,7 +165,7 @@ class BlobCopies:
             self._puller(leader).request_blob(blob.name, blob.size, lambda error, blob=blob.name: arrived(blob, error))  # type: ignore[misc]
 
     def on_step_logged(self, step: str, blobs: Sequence[TaskBlob]) -> None:
-        """Unpins the offer of a step that is now in the log, and downloads any of its blobs that are missing."""
+        """Releases the temporary pin on the blobs of a step that is now in the log, and downloads missing ones."""
         if step in self._offered:
             del self._offered[step]
             self._store.unpin(f"offer of {step}")

@@ -116,9 +116,10 @@ class ClusterMembers:
         self._welcomed = {name: greeted_at for name, greeted_at in self._welcomed.items() if name in workers}
 
     def _welcome(self, node: MemberNode, name: str, addresses: tuple[str, ...]) -> None:
-        """Sends a worker the membership keys and a greeting, or vouches for it if it has no data port.
+        """Introduces a worker to the gossip protocol by sending it the membership keys and a greeting.
 
-        The worker may not be ready for either message yet, so the caller retries.
+        The worker may not be ready for either message yet, so the caller retries. A worker without a data port cannot
+        gossip, so the coordinator reports it as alive on its behalf.
         """
         if not addresses:
             node.vouch(name)

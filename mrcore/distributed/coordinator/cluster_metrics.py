@@ -85,7 +85,10 @@ class ClusterMetrics:
         return beat.disk if beat is not None and any(beat.disk) else None
 
     def on_event(self, event: events.Event) -> None:
-        """Records whether a step that its driver ends was complete, since the scheduler calls it cancelled anyway."""
+        """When a driver ends a step, records whether the step had finished all its tasks.
+
+        The scheduler reports such a step as cancelled in either case.
+        """
         if isinstance(event, events.JobCancelled):
             step = self._server.coordinator.scheduler.ledger.jobs.get(event.job)
             self._was_complete = step is not None and not step.outcome and min(step.stages[-1].attempts, default=0) >= 0
