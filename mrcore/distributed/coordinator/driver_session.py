@@ -266,6 +266,7 @@ class DriverSession:
         return pending is not None and pending.number == number
 
     def _submit(self, step: str, submission: Submission) -> None:
+        """Submits a step to the scheduler, or drops it if the driver has ended the job in the meantime."""
         if self.is_over:
             self._drop(step)
             return

@@ -268,7 +268,8 @@ class ClusterServer:
     def can_driver_leave(self, job: str) -> bool:
         """Returns whether a driver may leave its job now.
 
-        The job's detached state must be durable, and unless the job is detached, none of its attempts may be running.
+        Any change to whether the job is detached must be durable first. After that, a detached job may be left at once,
+        and any other job once none of its attempts is running.
         """
         if job in self._leaving:
             return False
@@ -360,7 +361,10 @@ class ClusterServer:
             driver_session.close()
 
     def _flush(self, now_ns: int) -> None:
-        """Starts writing the next batch of records, and executes batches without records immediately."""
+        """Starts writing the scheduler's next batch of decisions to the journal, unless a write is in progress.
+
+        A batch that has actions but no journal records is executed immediately.
+        """
         self.coordinator.start_early_attempts(now_ns)
         while not self._journal.is_writing and (batch := self._take_batch(now_ns)) is not None:
             self.snapshots.capture(self._ledger)
