@@ -111,6 +111,7 @@ class WorkerEnd:
                 self._buffer_until_admitted(data)
 
     def _contained(self) -> contextlib.AbstractContextManager[None]:
+        """Returns a context manager that logs an exception and closes only this worker's connection."""
         return contained(self._server, f"the connection of worker {self._session.worker}", self._close_as_broken)
 
     def ask(self, message: AskPiece) -> None:
@@ -182,6 +183,7 @@ class WorkerEnd:
                 self._register_or_refuse(self._unread, refusal_reason)
 
     def _refuse(self, refusal: Refusal) -> None:
+        """Logs why the worker is refused, sends it the reason, and closes its connection."""
         self._unread = None
         self._server.note_refusal(self._session.worker, refusal.reason)
         goodbye = wire.Goodbye(0, clipped(refusal.reason, TEXT_MAX), refusal.public_host)

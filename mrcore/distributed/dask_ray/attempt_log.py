@@ -120,8 +120,8 @@ class AttemptLog:
         """Appends a finished attempt to the log. If the write fails, a resumed job simply repeats the task."""
         check = int.from_bytes(report.output_check, "big")
         if not check and msgspec.msgpack.decode(report.result, type=TaskResult).uploaded is not None:
-            # The attempt was a placeholder for a task whose upload receipt this driver has. The next driver may lack
-            # that receipt.
+            # This attempt did no work, because its task's output was already uploaded and this driver has the receipt.
+            # Do not log it, since the next driver may lack that receipt.
             return
         record = AttemptCommitted(*report.attempt, holder, report.output_bytes, check, report.counters, report.result)
         with contextlib.suppress(OSError), self.path.open("r+b") as file:  # do not recreate a deleted log

@@ -104,7 +104,7 @@ class ForeignCluster:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
-        # The run that fenced this one may not have reached the nodes yet, so keep the workers for it.
+        # If a later run has taken over the job, keep the workers, because that run may not have reached them yet.
         is_fenced = isinstance(error, MrcoreError) and error._is_fenced
         if kind is None or not (is_fenced or self._is_resumable_after(kind)):
             self._driver.is_final.set()
@@ -133,7 +133,7 @@ class ForeignCluster:
             self.notes.append(text)
 
     def check(self) -> None:
-        """Raises the error that stopped the engine's thread, if there is one."""
+        """Raises the error that stopped the thread that talks to Dask or Ray, if there is one."""
         if self._error is not None:
             raise self._error
 
@@ -165,7 +165,7 @@ class ForeignCluster:
             await nodes.close()
 
     def _stop(self) -> None:
-        """Cancels the engine's thread from another thread, whatever state it is in."""
+        """Cancels the thread that talks to Dask or Ray, whatever state it is in. Called from another thread."""
         self._is_over = True
         with contextlib.suppress(RuntimeError):  # its event loop is already closed
             self._cancel()

@@ -117,6 +117,7 @@ class _DriversPort(Listener):
         self.port = int(self.addresses[0].rpartition(":")[2])
 
     def _replace_last(self, known: AuthenticatedConnection) -> None:
+        """Accepts a new connection from the driver, and aborts its previous one."""
         if self._last is not None:
             self._last.abort()
         self._last = known.connection
@@ -164,9 +165,10 @@ class _EngineEnd:
 def _start(
     plan: AgentPlan, folder: bytes, engine: _EngineEnd, note: Callable[[str], None], log: AttemptLog | None
 ) -> tuple[RunningWorker, SlotGate]:
-    """Starts the worker, inherits earlier outputs, and sends the greeting. Returns the worker and its slot gate.
+    """Starts the worker on a Dask or Ray node, takes over earlier runs' outputs, and reports its name and ports.
 
-    ``note`` receives the worker's log lines.
+    Returns the worker and its coordinator link, which holds each attempt back until Dask or Ray grants a slot. ``note``
+    receives the worker's log lines.
     """
     claimed = claim(folder, note)
     endpoint = resolve(Address(plan.host, 0))[0]
@@ -205,7 +207,10 @@ def _start(
 
 
 def main(descriptor: int) -> None:
-    """Runs until the worker is no longer needed."""
+    """Runs an mrcore worker on a Dask or Ray node, until it is no longer needed.
+
+    ``descriptor`` is a socket to the parent process, from which the configuration is read.
+    """
     link = socket.socket(fileno=descriptor)
     link.set_inheritable(False)
     line = b""

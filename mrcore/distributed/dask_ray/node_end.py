@@ -69,9 +69,9 @@ class NodeEnd:
         return own_build().encode()
 
     async def start(self, host: str, slots: int, memory_bytes: int, tokens: Secret, handover: Secret) -> bytes:
-        """Starts the worker, and returns its :class:`mrcore.distributed.dask_ray.node_agent.Greeting`.
+        """Starts the worker process, and returns its startup report as JSON: its name and ports, or an error.
 
-        The worker takes half of the memory, because the engine's own tasks need some, too.
+        The worker takes half of the memory, because the tasks of Dask or Ray need some, too.
 
         Args:
             host, slots, memory_bytes: see :class:`mrcore.distributed.dask_ray.pool.Node`.

@@ -122,9 +122,10 @@ class Nodes:
 
     @contextlib.asynccontextmanager
     async def _waiting_for_engine(self, min_timeout_s: float) -> AsyncIterator[None]:
-        """Limits the body to the job's timeout for workers, and notifies the user if the engine is slow.
+        """Applies a timeout to a call to Dask or Ray, and notifies the user if the call is slow.
 
-        The relays keep running in the meantime.
+        The timeout is the job's wait for workers, but at least ``min_timeout_s``. The nodes' workers keep running in
+        the meantime.
         """
         title = self._pool.title
         limit_s = max(self._worker_wait_s, min_timeout_s)
@@ -160,7 +161,7 @@ class Nodes:
                 await self._pool.close()
 
     async def _start_missing(self) -> None:
-        """Lists the engine's nodes, and starts a relay for each node that has none."""
+        """Lists the Dask or Ray nodes, and starts a relay (the task that supervises a worker) for each new one."""
         nodes = None
         async with self._waiting_for_engine(ANSWER_S_MIN):
             while nodes is None:
@@ -175,7 +176,10 @@ class Nodes:
                 self._relays[name] = asyncio.create_task(relay.run())
 
     def _forget_ended(self) -> None:
-        """Drops finished relays after a delay so that their nodes are retried, except after a version mismatch."""
+        """Drops the tasks of nodes whose worker has ended, after a delay, so that those nodes are retried.
+
+        A node with a version mismatch is not retried. Raises SupersededError if a later run has taken over the job.
+        """
         now = time.monotonic()
         for name, task in list(self._relays.items()):
             if task.done() and isinstance(error := task.exception(), SupersededError):
