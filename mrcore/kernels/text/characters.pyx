@@ -104,7 +104,10 @@ cdef inline uint8_t *wrap_line(const uint8_t *source, const uint8_t *end, const 
 
 
 cdef inline uint8_t *unwrap_line(const uint8_t *source, const uint8_t *end, uint8_t *target) noexcept nogil:
-    """Reverses :func:`wrap_line`, turning each match mark into an LF. Returns the end of the output."""
+    """Decodes a line that :func:`wrap_line` has encoded for RE2. Returns the end of the output.
+
+    It removes the underscores or LFs that enclose characters, and turns each mark of a match boundary into an LF.
+    """
     cdef uint32_t code_point = 0
     cdef size_t size
     while source < end:
@@ -125,7 +128,10 @@ cdef inline uint8_t *unwrap_line(const uint8_t *source, const uint8_t *end, uint
 
 
 cdef tuple convert(const uint8_t[::1] text, const int64_t[::1] offsets, const uint8_t *words):
-    """Wraps the lines of ``text``, or unwraps them if ``words`` is NULL. Returns the new text and offsets."""
+    """Encodes lines so that RE2 finds Unicode word boundaries, or decodes them if ``words`` is NULL.
+
+    ``words`` is the bitmap of word characters. Returns the new text and its line offsets.
+    """
     cdef Py_ssize_t index, count = offsets.shape[0] - 1
     if count < 0 or offsets[0] < 0 or offsets[count] > text.shape[0]:
         raise ValueError("the line offsets do not fit the text: they are empty or out of bounds")
@@ -165,5 +171,8 @@ def wrap(const uint8_t[::1] text not None, const int64_t[::1] offsets not None, 
 
 
 def unwrap(const uint8_t[::1] text not None, const int64_t[::1] offsets not None):
-    """Reverses :func:`wrap`. A match mark becomes an LF, and a byte that was not UTF-8 becomes an underscore."""
+    """Decodes lines that :func:`wrap` has encoded for RE2. Returns the new text and its line offsets.
+
+    The mark of a match boundary becomes an LF, and a byte that was not UTF-8 becomes an underscore.
+    """
     return convert(text, offsets, NULL)

@@ -30,7 +30,7 @@ cdef class LinePrinter:
     def begin_file(self, bytes name, uint64_t selected_max):
         """Starts a file, of which at most ``selected_max`` selected lines are printed.
 
-        A ``name`` of None is omitted.
+        If ``name`` is None, the lines are printed without a file name.
         """
         self.name = name or b""
         self.printer.shows_name = name is not None
