@@ -67,7 +67,10 @@ def _scratch_folder(named_tmp: str) -> bytes:
 
 
 def _try_to_hold(folder: bytes) -> bool:
-    """Holds a slot. Returns False instead of raising if the worker is gone, which is normal at the end of a job."""
+    """Occupies a Ray slot until the local mrcore worker releases it, and returns True.
+
+    Returns False instead of raising if the worker is gone, which is normal at the end of a job.
+    """
     try:
         hold_slot(folder)
     except OSError:

@@ -120,7 +120,10 @@ class Relay:
             self._tunnel.close()
 
     async def _poll_slot_requests(self, dialler: WorkerDialler) -> bytes:
-        """Returns the names of the tasks that the worker requests. Retries engine errors while it stays connected."""
+        """Waits for the worker to request slots, and returns the names of the Dask or Ray tasks that should hold them.
+
+        A failed call is retried for as long as the worker stays connected to the coordinator.
+        """
         while True:
             try:
                 answer = await self._pool.call(self._name, "wanted", self._answers)
@@ -178,7 +181,7 @@ class Relay:
             )
 
     async def _start(self) -> Greeting:
-        """Starts the worker on the node and returns its greeting, or raises the error that it reports."""
+        """Starts the worker on the node and returns its startup report, or raises the error that it reports."""
         if (handover := self._driver.handover) is not None:
             node = xxh3_64_hexdigest(self._name.encode())
             secret = self._driver.server.backend.secret

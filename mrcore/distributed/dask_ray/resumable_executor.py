@@ -47,7 +47,7 @@ _DEPTH_MAX = 12  # only expressions are nested deeper, and they may be too deep 
 
 
 def handover_of(folder: bytes, *, is_of_store: bool) -> Handover:
-    """Returns the handover information for the workers of the run that is starting in a job's work directory.
+    """Returns the identity of the run starting in a job's work directory, by which workers find earlier outputs.
 
     For an output in an object store, the directory has the same base name on all machines.
     """

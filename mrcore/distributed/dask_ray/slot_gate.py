@@ -165,7 +165,7 @@ class SlotGate(CoordinatorLink):
         return self._waiting_attempts.pop(attempt)
 
     def _ask_for_missing(self) -> None:
-        """Requests one engine task for each waiting attempt, up to the node's slot count."""
+        """Requests one slot-holding Dask or Ray task for each waiting attempt, up to the node's slot count."""
         needed = min(len(self._waiting_attempts), self._facts.slots - len(self._busy) - len(self._idle))
         while self._requested_slots < needed:
             attempt = min(self._waiting_attempts, key=self._names.__getitem__)

@@ -149,7 +149,10 @@ class DatasetCatalog:
         return None
 
     def _add(self, worker: str, part: wire.HeldPart) -> None:
-        """Records a part that a worker holds. Has obsolete parts deleted, and ignores those of other clusters."""
+        """Records a dataset part that a worker holds.
+
+        The worker is told to delete an obsolete part. A part from another cluster only causes a warning.
+        """
         target = self._find_target(part.dataset)
         if part.dataset in self._removed or (target is not None and part.part >= len(target.parts)):
             return self._coordinator.say(worker, wire.DropParts(part.dataset, (part.part,)))
@@ -165,7 +168,7 @@ class DatasetCatalog:
         return self._mark_part_due(part.dataset, part.part)
 
     def _find_target(self, dataset: str) -> ReplicationTarget | None:
-        """Returns the replication target of a pending or committed dataset, or None if it is unknown."""
+        """Returns the parts and replica count that a pending or committed dataset should have, or None if unknown."""
         pending = self._pending.get(dataset)
         return self._committed_targets.get(dataset) if pending is None else pending.target
 
