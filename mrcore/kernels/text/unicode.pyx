@@ -97,7 +97,7 @@ cdef class UnicodeExpander:
 
     def expand(self, const uint8_t[::1] data not None, size_t start, size_t stop, bint final,
                uint8_t[::1] out not None):
-        """Expands the tokens of ``data[start:stop]`` that end inside it, as far as they fit into ``out``.
+        """Writes the tokens that end in ``data[start:stop]`` to ``out``, one per line, as far as they fit.
 
         With ``final``, a token that reaches ``stop`` counts, too. One call runs without the GIL and without checking
         for signals, so give it at most a few MiB.

@@ -237,8 +237,8 @@ cdef class ArrowReader:
         Raises:
             ValueError: a string is not UTF-8. The exception's arguments are the column, and the row in the record
                 batch.
-            OverflowError: a decimal has more than 18 digits, or a date is outside the years 1 to 9999. The arguments
-                are again the column and the row.
+            OverflowError: a decimal's unscaled value does not fit in int64, or a date is outside the years 1 to 9999.
+                The arguments are again the column and the row.
         """
         cdef const arrow_array *array = <const arrow_array *><uint8_t *>self.arrays
         cdef mr_column *out = self.columns.column
