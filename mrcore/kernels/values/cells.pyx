@@ -345,7 +345,10 @@ def codec_of(layout):
 
 @functools.lru_cache(256)
 def decoder_of(str kind not None):
-    """Returns a function that decodes the bytes of a value of a :mod:`mrcore.kernels.values.cell_types` type."""
+    """Returns a function that decodes the bytes of a JSON, nested, UUID or wider-than-int64 value to an object.
+
+    ``kind`` is one of the column types of :mod:`mrcore.kernels.values.cell_types`.
+    """
     if cell_types.is_nested(kind):
         return codec_of(cell_types.layout_in(kind)).decode
     return cell_objects.decode_text if kind == cell_types.JSON_TEXT else cell_objects.wide_decoder(kind)
@@ -373,7 +376,7 @@ def wide_from_arrow(size_t rows, size_t offset, size_t valid, size_t values, siz
 
 
 def wide_to_arrow(size_t rows, size_t offset, size_t valid, size_t offsets, size_t text, unsigned precision):
-    """Decodes wide numbers to an Arrow array of ``decimal128``, or of ``uint64`` if ``precision`` is 0.
+    """Decodes encoded 128-bit numbers to an Arrow array of ``decimal128``, or of ``uint64`` if ``precision`` is 0.
 
     The input is given as for :meth:`CellCodec.to_arrow`. Returns the validity bitmap and the values, or None if a
     number does not fit.
