@@ -38,7 +38,8 @@ static inline uint8_t *add_record(mr_group_records *records, const uint8_t *key,
     return end;
 }
 
-/* Writes the value of a series record, a 0 byte and the occurrence count. Returns the end of the output. */
+/* Writes the payload of a record that counts one value of a group: a 0 byte, then the count. Returns the end of the
+ * output. */
 static uint8_t *put_count(uint8_t *out, uint64_t times)
 {
     *out = 0;
@@ -217,8 +218,8 @@ static void put_key_of_rows(const mr_column column, int is_last, open_records *r
     }
 }
 
-/* Starts a batch and reserves worst-case space for the record of each row from *next, while they fit. Advances *next. A
- * series skips rows whose value is null. */
+/* Starts a batch and reserves worst-case space for the record of each row from *next, while they fit. Advances *next.
+ * If the table collects individual values (table->series), rows whose value is null are skipped. */
 static void reserve_records(mr_group_records *records, const mr_grouping_table *table, const mr_column *columns,
                             size_t rows, size_t *next, open_records *open)
 {
@@ -303,7 +304,8 @@ void mr_group_records_of_log(mr_group_records *records, const mr_grouping_table 
             cursor->tallied = mr_value_tally(log->sorted + first, values, tallies);
         size_t key_size;
         const uint8_t *group_key = mr_grouping_key(table, cursor->group, &key_size);
-        /* A group with few distinct values gets one counted record per value. Other groups are written as packs. */
+        /* A group with few distinct values gets one counted record per value. The values of other groups are written as
+         * packed arrays. */
         while (cursor->at < (cursor->tallied ? cursor->tallied : values)) {
             const size_t remaining = values - cursor->at;
             const size_t pack_count = remaining < MR_PACK_VALUES ? remaining : MR_PACK_VALUES;

@@ -34,11 +34,16 @@ typedef struct {
     size_t tallied;   /* number of tallies of the group, or 0 if its values are written as packs */
 } mr_list_cursor;
 
-/* Builds one record per entry of a table (a group, or a value of a series), starting at *next, and advances *next. */
+/* Builds one shuffle record per entry of a table, starting at *next, and advances *next. An entry is a group with its
+ * aggregate states, or a (group, value) pair with its count. */
 void mr_group_records_of_table(mr_group_records *records, const mr_grouping_table *table, size_t *next);
 
-/* Builds the records of a sorted series from a table with partial aggregates that is keyed by the group columns plus
- * the series column. Such a table is faster than a series table, which encodes the key of every row. */
+/* Builds one shuffle record per distinct (group, value) pair, with its count, starting at entry *next. `series`
+ * identifies the value column in the records' keys.
+ *
+ * The table must use partial aggregates, and be keyed by the group columns plus the value column. That is faster than a
+ * table with table->series set, which encodes the key of every row.
+ */
 void mr_group_records_of_values(mr_group_records *records, const mr_grouping_table *table, uint32_t series,
                                 size_t *next);
 
@@ -46,7 +51,8 @@ void mr_group_records_of_values(mr_group_records *records, const mr_grouping_tab
 void mr_group_records_of_rows(mr_group_records *records, const mr_grouping_table *table, const mr_column *columns,
                               size_t rows, size_t *next);
 
-/* Builds the records of series number `series` from a value log that is sorted by the table's groups. */
+/* Builds shuffle records with each group's values, for quantiles. `log` holds the values, sorted by the table's groups.
+ * `series` identifies the value column in the records' keys. */
 void mr_group_records_of_log(mr_group_records *records, const mr_grouping_table *table, const mr_value_log *log,
                              uint32_t series, mr_type type, mr_tally *tallies, mr_list_cursor *cursor);
 

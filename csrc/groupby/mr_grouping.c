@@ -90,7 +90,8 @@ size_t mr_grouping_bytes(const mr_grouping_table *table)
     return words * sizeof(uint64_t) + ((table->hashed ? table->slot_count : 0) + table->index.size) * sizeof(uint32_t);
 }
 
-/* Computes the word layout of keys from the column types, and the rows per step. The table must be empty. */
+/* Computes the word layout of keys from the column types, and how many rows are added at a time. The table must be
+ * empty. */
 static void lay_out_keys(mr_grouping_table *table, const mr_column *columns)
 {
     uint32_t offset = 0, null_bits = 0;
@@ -403,7 +404,8 @@ static void reject_long_mismatches(const mr_grouping_table *table, size_t count,
     }
 }
 
-/* Looks up each probe key in its home slot only. Writes its group id, or 0 if it is not there. */
+/* Looks up each key in table->probes, trying only the first slot for its hash. Writes its group id, or 0 if it is not
+ * there. */
 static void probe_home_slots(const mr_grouping_table *table, const probe_rows *rows, const uint64_t *hashes,
                              uint32_t *restrict group_ids)
 {
@@ -520,8 +522,9 @@ static size_t find_position_runs(const uint32_t *positions, const probe_rows *mi
     return count;
 }
 
-/* Finds or creates the group of each row from its position in the direct index, and writes the ids to `group_ids`.
- * Returns 0 if the new groups and `arena_words` more arena words do not fit. */
+/* Finds or creates the group of each row, and writes the ids to `group_ids`. positions[i] is the row's position in
+ * table->index, an array of group ids for keys with few possible values. Returns 0 if the new groups and `arena_words`
+ * more arena words do not fit. */
 static int find_by_index(mr_grouping_table *table, const mr_column *columns, size_t from, size_t count,
                          size_t arena_words, const uint32_t *positions, uint32_t *restrict group_ids)
 {
@@ -548,7 +551,7 @@ static int find_by_index(mr_grouping_table *table, const mr_column *columns, siz
             group_ids[missing[m]] = index[positions[missing[m]]];
         return 1;
     }
-    /* In a complete index, a missing key is new. */
+    /* An index of int keys has exactly one position per key, so a missing key is new. */
     build_probe_keys(table, columns, table->by, from, &rows);
     if (!check_key_buffer(table, &rows) || !reserve(table, rows.count, arena_words))
         return 0;

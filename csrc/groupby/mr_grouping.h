@@ -122,7 +122,8 @@ size_t mr_grouping_bytes(const mr_grouping_table *table);
  * the table if that is 0, and call again. */
 mr_status mr_grouping_add(mr_grouping_table *table, const mr_column *columns, size_t rows, size_t *next);
 
-/* Writes the series records of rows [*next, rows) directly to a sort buffer, bypassing the table, and advances *next.
+/* Writes one (group, value) record per non-null row in [*next, rows) directly to a sort buffer, bypassing the table.
+ * Advances *next.
  *
  * On MR_NEED_ROOM, the sort buffer needs *chunks_needed chunks for the next record. If that is 0, grow `keys` instead.
  */
@@ -137,8 +138,8 @@ const uint8_t *mr_grouping_key(const mr_grouping_table *table, uint64_t group, s
 /* Returns an upper bound on the size of a group's normalized key. */
 size_t mr_grouping_key_size_max(const mr_grouping_table *table, uint64_t group);
 
-/* Writes columns [first, stop) of a group's normalized key, followed by 8 zero bytes. Returns the end of the columns.
- */
+/* Writes columns [first, stop) of a group's normalized key, followed by 8 zero bytes. Returns the end of the columns,
+ * before those bytes. */
 uint8_t *mr_grouping_put_key(const mr_grouping_table *table, uint64_t group, uint32_t first, uint32_t stop,
                              uint8_t *out);
 
