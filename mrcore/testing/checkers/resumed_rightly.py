@@ -31,7 +31,11 @@ class ResumedRightly(ModelLaw):
             self.report_violation(f"{run.worker.name} still runs {run.id}, but it is considered lost")
 
     def on_resume(self, run: ActiveAttempt, action: ResumeAttempt) -> None:
-        """Checks that a resumed attempt gets all inputs, and is adopted only if its task has no attempt or output."""
+        """Checks that a resumed attempt is given all of its committed inputs.
+
+        An attempt that an earlier coordinator started may be resumed only if its job still runs, and its task has
+        neither another attempt nor an output.
+        """
         job = self.model.jobs[run.id.job]
         input_count = sum(len(self.model.scheduler.outputs(part)) for part in action.inputs)
         if not run.is_stopping and input_count < sum(

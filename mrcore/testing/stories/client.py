@@ -92,7 +92,10 @@ class Client:
         self._clock.after(0, self._release)
 
     def _release(self) -> None:
-        """Releases or cancels each held job whose readers have all ended."""
+        """Lets each job that was kept open for other jobs to read end, once those jobs have all ended.
+
+        It is allowed to finish if the client wants its outputs, and cancelled otherwise.
+        """
         outcome = self._node.outcome
         for job, options in list(self._submitted.items()):
             readers = [other.name for other in self._jobs.values() if job in other.reads]

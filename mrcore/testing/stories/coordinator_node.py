@@ -166,7 +166,7 @@ class CoordinatorNode(Observer):
             self.crash(kind)
 
     def calm(self) -> None:
-        """Cancels a planned crash between actions, the only fault that the world does not control."""
+        """Cancels a planned crash between two actions, which ``World.calm`` does not stop with the other faults."""
         self._actions_left = -1
 
     def count(self, kind: str) -> None:
@@ -226,7 +226,7 @@ class CoordinatorNode(Observer):
             self.crash("process")
 
     def _tick(self, incarnation: int) -> None:
-        """Runs the coordinator's periodic tick and schedules the next, until this incarnation crashes."""
+        """Runs the coordinator's periodic tick and schedules the next, until the coordinator crashes."""
         if incarnation != self._incarnation:
             return
         if self.coordinator is not None:
