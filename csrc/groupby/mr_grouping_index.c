@@ -28,7 +28,8 @@ static int has_ints(const mr_column *column)
     return column->type != MR_TYPE_FLOAT && !mr_type_is_text(column->type);
 }
 
-/* Appends one column's digit to each row's mixed-radix position; with `is_first`, initializes the positions. Returns 0
+/* Adds one key column to each row's position in the group index: position = position * radix + digit. The digit is the
+ * row's dictionary code, or its int minus the start of a range. With `is_first`, initializes the positions. Returns 0
  * if the dictionary has changed or a value is out of range. */
 static inline __attribute__((always_inline)) int add_digit(const mr_group_digit *digit, const mr_column *column,
                                                            size_t from, size_t count, uint32_t *restrict positions,
@@ -125,8 +126,9 @@ static mr_group_digit covering_range(const mr_column *column, size_t from, size_
     return (mr_group_digit){0, (uint64_t)first, last - first < TOO_LARGE ? (uint64_t)(last - first + 1) : TOO_LARGE};
 }
 
-/* Chooses candidate digits that cover the rows, and stores them after the current digits in index->digit. Returns the
- * number of positions that they need, or TOO_LARGE. */
+/* Plans a layout of the group index that covers these rows. Each key column becomes one digit of a mixed-radix
+ * position, based on an int range or on dictionary codes. Stores the planned digits after the current ones in
+ * index->digit. Returns the number of positions that they need, or TOO_LARGE. */
 static uint64_t plan_digits(const mr_grouping_table *table, const mr_column *columns, size_t from, size_t count,
                             int prefers_codes, unsigned shift)
 {

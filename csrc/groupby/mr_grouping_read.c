@@ -143,7 +143,8 @@ uint64_t mr_key_partition_hash(const mr_grouping_table *table, const uint8_t *ke
     return mr_hash_xxh3(key, (size_t)(end - key), 0);
 }
 
-/* Writes a record's value: the encoded aggregate states, or the count for a series. Returns the end of the output. */
+/* Writes a record's value: the encoded aggregate states, or an occurrence count if the table counts (group, value)
+ * pairs. Returns the end of the output. */
 static uint8_t *put_value(const mr_grouping_table *table, const uint64_t *row, uint8_t *out)
 {
     if (!table->series)

@@ -67,7 +67,7 @@ typedef struct {
 static inline const uint8_t *get_int(const uint8_t *key, uint64_t *number)
 {
     const int signed_size = *key - MR_ORDERED_INT;
-    /* branch-free, because the signs of hashes are unpredictable. */
+    /* Branch-free, because the signs of hashes are unpredictable. */
     const uint64_t sign = (uint64_t)(int64_t)(signed_size >> 8);
     const unsigned size = (unsigned)(((uint64_t)signed_size ^ sign) - sign);
     if (size > 8)
@@ -127,8 +127,8 @@ static int read_key_column(const mr_result_table *table, uint32_t k, mr_column *
     return 1;
 }
 
-/* Decodes the key columns from index `first` onwards into the results that output them. Returns 0 if a key is corrupt.
- */
+/* Decodes the key columns from index `first` onwards into the output columns that use them. Returns 0 if a key is
+ * corrupt. */
 static int read_keys(mr_result_table *table, uint32_t first, const key_rows keys, uint8_t **scratch)
 {
     for (uint32_t k = first; k < table->key_count; k++) {
@@ -154,7 +154,7 @@ static int read_key(mr_result_table *table, uint32_t first, const uint8_t *key, 
     return read_keys(table, first, (key_rows){&key, &end, end, row, 1}, scratch);
 }
 
-/* Returns the bits of the double sum / (count * unit), where `unit` is the scale of a decimal type, or 1. */
+/* Returns the bits of the double sum / (count * unit). `unit` is 10^scale for a decimal type, and otherwise 1. */
 static uint64_t divide_sum(const mr_sum *sum, uint64_t count, uint64_t unit)
 {
     uint64_t bits;

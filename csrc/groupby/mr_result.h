@@ -17,7 +17,8 @@ typedef enum {
     MR_RESULT_DEVIATION = 6,   /* the sample standard deviation */
     MR_RESULT_CORRELATION = 7, /* null if either column has fewer than two distinct values */
 
-    /* The remaining kinds are computed by mr_gather.h. Their lists are JSON text. */
+    /* The remaining kinds are computed by mr_gather.h. Lists are JSON text, or binary (mr_cell.h) in a binary column.
+     */
     MR_RESULT_TOP = 8,        /* a list of the largest values, from a top-k state */
     MR_RESULT_LARGEST = 9,    /* a list of the `part` largest values, from a sorted series */
     MR_RESULT_ALL = 10,       /* a list of all values of a series */

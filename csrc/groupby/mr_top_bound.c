@@ -33,8 +33,8 @@ static void compare(const mr_top_bound *bound, const mr_column *column, const ui
             orders[i] = bound->is_null ? 0 : -1;
 }
 
-/* Returns whether an int first column alone sorts all rows after the bound, as it does for nearly every batch after the
- * first few. */
+/* Returns whether the first sort column alone puts all rows after the bound, as it does for nearly every batch after
+ * the first few. Checks only ints without nulls, and returns 0 for any other column. */
 static int all_sort_after_bound(const mr_top_bound *bound, const mr_column *column, size_t rows)
 {
     if (bound->is_null || column->nulls || column->type == MR_TYPE_FLOAT || mr_type_is_text(column->type))

@@ -14,7 +14,8 @@ static inline rank rank_of(const uint8_t *key, size_t size)
     return size < MR_TOP_ROWS_RANK_BYTES ? ~bytes | ~(rank)0 >> 8 * size : ~bytes;
 }
 
-/* Finds the sort key in the value of a flat row. Returns NULL if it is malformed. */
+/* Returns the sort key, which is the first field of a serialized row (mr_flat.h), and sets *size. Returns NULL if the
+ * row is malformed. */
 static inline const uint8_t *sort_key_of(const uint8_t *value, size_t value_size, size_t header_size, size_t *size)
 {
     if (!header_size || value_size <= header_size)

@@ -45,7 +45,8 @@ void mr_value_log_add(mr_value_log *log, const mr_column *column, const uint32_t
 /* Sorts the values by group into `sorted` and `ends`, and empties the log. `groups` is the number of groups. */
 void mr_value_log_sort(mr_value_log *log, size_t groups);
 
-/* Writes a pack of 1 to MR_PACK_VALUES values and returns its end. May overwrite up to 8 bytes after it. */
+/* Writes 1 to MR_PACK_VALUES values as a width byte, their minimum, and each value's offset from it in that many bytes.
+ * Returns the end of the output. May overwrite up to 8 bytes after it. */
 uint8_t *mr_pack_put(const uint64_t *values, size_t count, uint8_t *out);
 
 /* Counts the occurrences of each distinct value into the front of `tallies`. Returns the number of distinct values, or
