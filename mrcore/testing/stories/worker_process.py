@@ -101,7 +101,7 @@ class WorkerProcess:
     # Called by attempts
 
     def send(self, message: wire.FromWorker, end: End | None = None) -> None:
-        """Sends a message on ``end`` if that is open, or else on the current connection; without either, drops it.
+        """Sends a message on the connection ``end``, or on the current one if that is closed. Without one, drops it.
 
         An attempt's result is also kept for resending until the coordinator acknowledges it.
         """
@@ -309,7 +309,10 @@ class WorkerProcess:
             self.after(max(0, self._lease.ends_ns - self.host.clock.now_ns) or S, self._watch_lease, generation)
 
     def _expire_lease_if_due(self) -> bool:
-        """Aborts the attempts if the lease has expired, and returns whether it did. A zombie may miss the expiry."""
+        """Aborts the attempts if the lease has expired, and returns whether it did.
+
+        A zombie, which is a worker with an injected fault that ignores its lease, may miss the expiry.
+        """
         if self.host.clock.now_ns < self._lease.ends_ns or (self.plan.is_zombie and self.rng.random() < 0.7):
             return False
         self.count("lease_over")
@@ -338,7 +341,7 @@ class WorkerProcess:
             self._register()
 
     def _give_up_attempts(self) -> None:
-        """Drops the lease and stops all attempts, except for some that a zombie keeps running."""
+        """Drops the lease and stops all attempts. A faulty ("zombie") worker keeps some of them running."""
         generation = self.generation
         self.generation = 0
         self._lease.give_up()
@@ -353,7 +356,7 @@ class WorkerProcess:
             self.after(self.rng.randint(1, 2 * S), self._beat_as_zombie, generation, self._end)
 
     def _beat_as_zombie(self, generation: int, end: End) -> None:
-        """Keeps sending heartbeats under an expired generation while any of its attempts still runs."""
+        """Keeps sending heartbeats under an expired lease while any of its attempts runs, as an injected fault."""
         runs = [run for run in self._zombies if run.generation == generation]
         running = tuple([fields.RunningAttempt(run.attempt, 0) for run in runs])
         if running:
@@ -434,7 +437,10 @@ class WorkerProcess:
         self.is_stalled = False
 
     def reregister(self) -> None:
-        """Aborts all attempts and registers again on the same connection. A zombie may reconnect instead."""
+        """Aborts all attempts and registers again on the same connection.
+
+        A faulty worker that keeps attempts running without a lease (a zombie) may open a new connection instead.
+        """
         if self._is_registered and self._end.open:
             self.count("reregister")
             self._give_up_attempts()
