@@ -320,7 +320,8 @@ void mr_lookup_count(const mr_lookup_table *table, const uint32_t *key_ids, size
         table->starts[key_ids[i] + 1] += key_ids[i] < table->shape.keys;
 }
 
-/* Converts the row counts to offsets: each key's start if mr_lookup_place() will advance it, and otherwise its end. */
+/* Converts each key's row count to an offset, by a prefix sum. With `will_place`, the offset is the start of the key's
+ * rows, and mr_lookup_place() advances it. Otherwise it is their end. */
 void mr_lookup_sum(const mr_lookup_table *table, int will_place)
 {
     uint32_t sum = 0;

@@ -131,8 +131,8 @@ mr_status mr_lookup_put(const mr_lookup_table *table, uint32_t column, const mr_
 /* Writes the key id of each row, or shape.keys if its key is absent. Not for MR_LOOKUP_BLOOM. */
 void mr_lookup_find(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint32_t *key_ids);
 
-/* Like mr_lookup_find() for dictionary-encoded keys, but caches the result for each code. `cache` has one entry per
- * code, initially MR_LOOKUP_UNKNOWN. */
+/* Writes the key id of each row of a dictionary-encoded column, or shape.keys if its key is absent. `cache` holds the
+ * result for each dictionary code, initially MR_LOOKUP_UNKNOWN. */
 void mr_lookup_find_coded(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint32_t *cache,
                           uint32_t *key_ids);
 

@@ -6,8 +6,7 @@
 #include "mapper/mr_mapper_text.h"
 #include "values/mr_number.h"
 
-#define NUMBER_BYTES_MAX 64 /* far below Python's smallest limit on the digits of an int, which counts leading zeros \
-                             */
+#define NUMBER_BYTES_MAX 64 /* far below Python's smallest digit limit for int(), which counts leading zeros */
 
 /* Slow path: parses a number that is long or has a plus sign, an exponent or surrounding whitespace (such as the CR of
  * CRLF). Returns 0 to fall back to CPython. */
@@ -73,8 +72,10 @@ ALWAYS_INLINE int divide_ints(value *result, int64_t dividend, int64_t divisor, 
     return set_int(result, dividend / divisor - was_rounded_up);
 }
 
-/* Computes Python's // or % for floats. floor(dividend / divisor) would be wrong when the division rounds, as in 1 //
- * 0.1. Returns 0 to fall back to CPython. */
+/* Computes Python's // or % for floats. Returns 0 to fall back to CPython.
+ *
+ * floor(dividend / divisor) would be wrong when the division rounds, as in 1 // 0.1.
+ */
 NEVER_INLINE int divide_floats(value *result, double dividend, double divisor, int wants_remainder)
 {
     const double estimate = dividend / divisor;

@@ -41,8 +41,8 @@ ALWAYS_INLINE int may_imitate_none(value text)
     return text.text[0] == 0xFF && text.size;
 }
 
-/* Consumes the next letter of the key type, and returns whether it is `letter`. Any letter matches if there is no key
- * type yet. */
+/* Consumes the next letter of the key's type signature, such as "(si)" for a tuple of str and int, and returns whether
+ * it is `letter`. Any letter matches if the key type is not known yet. */
 ALWAYS_INLINE int expect_letter(const mr_mapper *machine, const char **letters, char letter)
 {
     return !machine->key_type[0] || *(*letters)++ == letter;
