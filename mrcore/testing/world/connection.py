@@ -62,7 +62,7 @@ class NetworkState(Protocol):
         """Returns a random fault for the next delivery, or an empty string for none."""
 
     def count_fault(self, end: End, fault: str) -> None:
-        """Records a fault in the delivery of bytes that ``end`` sent."""
+        """Records a fault in the delivery of bytes that the endpoint ``end`` sent."""
 
     def stall(self, pipe: _Pipe) -> None:
         """Registers a blocked pipe, to be woken when a partition heals."""

@@ -41,7 +41,7 @@ KINDS = (
     "crash",
     "crash_silent",
 )
-"""The events counted for coverage, each as ``network.KIND``. The last six result from calls, not from sampling."""
+"""The events counted for coverage, each as ``network.KIND``. Those up to ``refuse`` are sampled per operation."""
 
 CONNECT_TIMEOUT_NS = 5_000_000_000
 """The time after which a connection attempt across a partition fails."""
@@ -182,7 +182,7 @@ class Network:
         return ""
 
     def count_fault(self, end: End, fault: str) -> None:
-        """Counts the fault of a delivery."""
+        """Counts a fault injected into a delivery, for coverage, and adds the rarer kinds to the trace."""
         if fault in ("cut", "slow"):  # too frequent and uninformative to trace
             self.coverage.add(f"network.{fault}")
         else:
