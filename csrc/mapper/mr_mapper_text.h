@@ -144,7 +144,8 @@ ALWAYS_INLINE uint64_t mask_of_spaces(const mr_mapper *machine, const uint8_t *l
     return mask;
 }
 
-/* Returns whether the item buffer, starting at `item`, can hold all items of one more lane plus a final item. */
+/* Returns whether the item buffer, starting at `item`, can hold all items split from 64 more bytes of text, plus a
+ * final item. */
 ALWAYS_INLINE int has_room_for_lane(const mr_mapper *machine, const value *item)
 {
     return machine->items_end - item > LANE;

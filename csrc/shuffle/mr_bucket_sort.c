@@ -83,8 +83,8 @@ static void insertion_sort(entry *entries, size_t n)
     }
 }
 
-/* Sorts entries by prefix word in one counting pass, if there are at most WORDS_MAX distinct words, as in names with
- * common parts. Otherwise returns 0 early, leaving the entries unchanged. */
+/* Sorts entries by `word` (a key prefix packed into an integer) in one counting pass. This needs at most WORDS_MAX
+ * distinct words, as in names with common parts. With more, returns 0 early and leaves the entries unchanged. */
 static __attribute__((noinline)) int sort_few_words(entry *entries, size_t n, entry *scratch)
 {
     enum { BITS = 8, SLOTS = 1 << BITS, WORDS_MAX = 64 };
@@ -120,8 +120,8 @@ static __attribute__((noinline)) int sort_few_words(entry *entries, size_t n, en
     return 1;
 }
 
-/* Computes the histograms of up to four bytes of the prefix words, starting at bit `shift`. Four bytes usually decide
- * the order. */
+/* Computes the histograms of up to four bytes of each entry's `word` (its key prefix), starting at bit `shift`. Four
+ * bytes usually decide the order. */
 static void count_bytes(const entry *entries, size_t n, int shift, int bytes, uint32_t (*out)[256])
 {
     uint32_t counts[4][256] = {{0}};
@@ -134,7 +134,8 @@ static void count_bytes(const entry *entries, size_t n, int shift, int bytes, ui
     memcpy(out, counts, (size_t)bytes * sizeof *counts);
 }
 
-/* Radix-sorts entries by the leading bytes of their prefix words. Returns the number of low bits left unsorted. */
+/* Radix-sorts entries by the leading bytes of `word`, their key prefix. Returns the number of low bits left unsorted.
+ */
 static __attribute__((noinline)) int radix_sort(entry *entries, size_t n, entry *scratch)
 {
     uint64_t differing = 0; /* the bits in which some words differ */
@@ -200,8 +201,8 @@ static int can_pack(const entry *entries, size_t n)
     return !(offsets >> OFFSET_BITS) && !(lengths >> LEN_BITS);
 }
 
-/* Sorts entries by short order-preserving codes of their words (mr_word_code.h), in two radix passes. Replaces each
- * word with its code plus 1. */
+/* Sorts entries by `word` (their key prefix), after compressing it to a short order-preserving code (mr_word_code.h)
+ * that needs only two radix passes. Replaces each word with its code plus 1. */
 static __attribute__((noinline)) void sort_by_codes(entry *entries, size_t n)
 {
     uint64_t sample[SAMPLE];
@@ -276,15 +277,15 @@ static void sort_by_keys(const uint8_t *data, entry *entries, size_t n, size_t d
     }
 }
 
-/* Sets each entry's word to the prefix word of its key at offset `depth`. */
+/* Sets each entry's `word` to the seven key bytes at offset `depth`, followed by a length tag. */
 static inline void load_words(const uint8_t *data, entry *entries, size_t n, size_t depth)
 {
     for (size_t i = 0; i < n; i++)
         entries[i].word = mr_word_padded(data + entries[i].at + depth, entries[i].len - depth);
 }
 
-/* Sorts entries whose keys agree before offset `depth` and whose words were loaded at `depth`. Sets `word` to 0 in each
- * entry whose key equals the previous key. */
+/* Sorts entries whose keys agree before offset `depth`. Each entry's `word` must hold the next seven bytes of its key
+ * (see load_words()). Sets `word` to 0 in each entry whose key equals the previous key. */
 static void sort_group(const uint8_t *data, entry *entries, size_t n, entry *scratch, size_t depth)
 {
     int may_code = 1; /* a code that left most entries tied is not tried again at the same depth */

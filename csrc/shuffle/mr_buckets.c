@@ -126,8 +126,9 @@ mr_buckets_bound mr_buckets_keep_first(mr_buckets_buffer *buffer, size_t count)
     return bound;
 }
 
-/* Chooses splitters from a stratified sample: one random record from each interval of equal weight. Ties are broken by
- * the key's offset, so a frequent key is spread over several ranges. */
+/* Chooses splitters from a stratified sample: divides the records into intervals that need equal memory to sort, and
+ * takes one random record from each. Ties are broken by the key's offset, so a frequent key is spread over several
+ * ranges. */
 static void choose_splitters(mr_buckets_buffer *buffer, const mr_buckets_start *starts, entry *sample)
 {
     const size_t weight = buffer->used + buffer->count * MR_BUCKETS_ENTRY;
@@ -371,7 +372,8 @@ mr_status mr_buckets_begin(mr_buckets_reader *reader)
     return MR_OK;
 }
 
-/* Copies a run's next chunk into the sorter. For a single-record chunk, restores the key from the bound. */
+/* Copies a run's next chunk of records into the sorter. A single-record chunk stores its key only as the chunk's lower
+ * bound, so the key is restored from there. */
 static mr_status load_chunk(mr_buckets_reader *reader, mr_buckets_run *run)
 {
     const mr_buckets_bound bound = run->bound;
@@ -432,7 +434,8 @@ static inline __attribute__((always_inline)) mr_status add_entries(mr_buckets_re
     return MR_OK;
 }
 
-/* Sorts the loaded records that precede every unloaded chunk, and carries the others over to the next load. */
+/* Sorts the loaded records whose keys precede `cut`, the lowest bound of any unloaded chunk. The other records are
+ * carried over to the next round. */
 static mr_status sort_load(mr_buckets_reader *reader)
 {
     mr_bucket_sorter *sorter = &reader->sorter;

@@ -137,7 +137,7 @@ typedef struct {
  * input again. */
 mr_status mr_buckets_feed(mr_buckets_reader *reader, uint32_t run, const uint8_t *block, size_t size);
 
-/* Starts a new load with the records that were carried over from the previous load. */
+/* Starts the next round of loading and sorting, with the records that the previous round carried over. */
 mr_status mr_buckets_begin(mr_buckets_reader *reader);
 
 /* Loads and sorts the next chunks.
