@@ -66,7 +66,11 @@ class FairShares(ModelLaw):
                 self._assignments.append((run.id.job, run.worker, capacity, shares))
 
     def on_settled(self, event: events.Event, actions: Sequence[Action]) -> None:
-        """Checks that no job with a smaller share has a pending task that would have fitted an assigned slot."""
+        """Checks that each slot assigned during an event went to the job with the smallest share that could use it.
+
+        A job's share is its running attempts divided by its weight. At a timer tick, also checks that no usable slot is
+        idle.
+        """
         is_tick = isinstance(event, events.TimePassed)
         if not self._assignments and not is_tick:
             return

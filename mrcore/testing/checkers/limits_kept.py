@@ -36,7 +36,7 @@ class LimitsKept(ModelLaw):
         self._expected_effects: list[tuple[str, RecordSkipped | str]] = []
 
     def on_run_ended(self, run: ActiveAttempt, event: events.Event) -> None:
-        """Expects an attempt to be charged to its task if it ended with a countable failure."""
+        """If an attempt ended in a failure that counts against its task's retry limit, expects it to be counted."""
         if run.is_stopping:
             return
         failed = isinstance(event, events.AttemptFailed) and event.failure not in _UNCHARGED_FAILURES
@@ -44,7 +44,7 @@ class LimitsKept(ModelLaw):
             self._expected_charges[run.id] = None
 
     def on_cancel(self, run: ActiveAttempt | None, action: CancelAttempt) -> None:
-        """Expects a charge for a timeout, and checks that the attempt really exceeded its time limit."""
+        """Checks that a timed-out attempt really exceeded its limit, and expects it to count as a task failure."""
         # Ignore a repeated cancellation.
         if action.reason is CancelReason.TIMED_OUT and not (run is not None and run.is_stopping):
             self._expected_charges[action.attempt] = None
@@ -63,7 +63,7 @@ class LimitsKept(ModelLaw):
             self.report_violation(f"an attempt must skip the records {skipped}, but was started as {action}")
 
     def on_decided(self, record: Record, event: events.Event) -> None:
-        """Checks that a charged failure was expected, and predicts the resulting skip or job failure."""
+        """Checks a failure counted against a task's retry limit, and predicts the skipped record or failed job."""
         if not isinstance(record, AttemptCharged):
             return
         task = (record.job, record.stage, record.task)
@@ -85,7 +85,7 @@ class LimitsKept(ModelLaw):
             self._expected_effects.append((record.job, f"{task} failed {job.failures[task]} times"))
 
     def on_settled(self, event: events.Event, actions: Sequence[Action]) -> None:
-        """Checks that the actions include all expected charges, skips and job failures, and no others."""
+        """Checks that the scheduler counted failures, skipped records and failed jobs exactly as predicted."""
         if isinstance(event, events.TimePassed):
             self._check_timeouts()
         if not actions:

@@ -168,7 +168,10 @@ class ModelLaw(Law):
         """Called when an attempt is started, before it is added to the model."""
 
     def on_resume(self, run: ActiveAttempt, action: ResumeAttempt) -> None:
-        """Called when an attempt resumes under a new generation. An adopted attempt is not in the model yet."""
+        """Called when a worker that has registered again resumes an attempt.
+
+        An attempt that an earlier coordinator started is not in the model yet.
+        """
 
     def on_cancel(self, run: ActiveAttempt | None, action: CancelAttempt) -> None:
         """Called when an attempt is cancelled. ``run`` is None if the attempt holds no slot."""
@@ -331,7 +334,7 @@ class Model(SimulationObserver):
             self.workers[action.worker].generation = action.generation
 
     def _resume(self, action: ResumeAttempt, event: events.WorkerRegistered) -> None:
-        """Moves an attempt to its worker's new generation, or adopts one that an earlier coordinator started."""
+        """Moves an attempt to its worker's new registration, or adds one that an earlier coordinator started."""
         worker = self.workers[action.worker]
         existing = self.runs.get(action.attempt)
         run = existing or ActiveAttempt(action.attempt, worker, self.now_ns)
