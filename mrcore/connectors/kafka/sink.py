@@ -87,6 +87,10 @@ class KafkaSink(StreamSink):
 
     @_releasing_clients()
     def commit(self, epoch: int, previous: int, rows: EpochRows) -> None:
+        """Sends an epoch's rows, resuming after those that an earlier attempt delivered.
+
+        If the broker refuses a batch, the batch is bisected to find the rows at fault, which are reported as refused.
+        """
         if self._epoch != SinkCursor(epoch, rows.checksum):
             self._epoch = SinkCursor(epoch, rows.checksum)
             self._done = 0
@@ -239,6 +243,7 @@ class TransactionalKafkaSink(KafkaSink):
             )
 
     def _begin(self, previous: int, rows: EpochRows) -> None:
+        """Raises Unavailable unless the last committed epoch is ``previous``. Skips rows that are already stored."""
         stored = 0 if self._cursor is None else self._cursor.epoch
         if previous != stored:  # no other process can have moved the cursor without fencing this producer
             raise Unavailable(f"the sink's last committed epoch is {stored}, expected {previous}: {self._writer.place}")

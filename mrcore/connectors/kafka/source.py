@@ -116,6 +116,7 @@ class KafkaSource(StreamSource):
         return {name: self._result(future).offset for name, future in futures.items()}
 
     def partitions(self) -> Sequence[SourcePartition]:
+        """Returns each partition's first and end offsets, its topic ID, and the offset at which a new stream starts."""
         admin = self._client()
         log_ids = self.topic_ids_by_partition()
         names = list(log_ids)
@@ -145,7 +146,10 @@ class KafkaSource(StreamSource):
         ]
 
     def _stable_offsets(self, ends: Mapping[str, int]) -> dict[str, int]:
-        """Returns the last stable offsets, given the high watermarks, and sets ``held_back``."""
+        """Returns each partition's last stable offset (before any open transaction), given the end offsets.
+
+        If an open transaction has blocked a partition since the last call, ``held_back`` describes it.
+        """
         previous = self._stable
         self._stable = dict(ends)
         if changed_names := [name for name, end in ends.items() if previous.get(name) != end]:

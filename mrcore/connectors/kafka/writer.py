@@ -330,7 +330,7 @@ class TopicWriter:
         return self._error_of(error) if client is self._producer else client.error_of(error, self._operation)
 
     def _error_of(self, error: Any) -> MrcoreError:
-        """Returns the mrcore error for a producer's ``KafkaError``. After a timeout, it also raises the time limit."""
+        """Returns the mrcore error for a producer's ``KafkaError``. A timeout also increases later time limits."""
         assert self._producer is not None
         if error.name() in _TOO_LARGE:
             return BatchRefused(TOO_LARGE)
