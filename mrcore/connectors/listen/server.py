@@ -36,7 +36,7 @@ THROTTLED_POLL_S = 0.005
 DISK_FULL_RETRY_S = 1.0
 """The poll intervals: normally, during throttling or backpressure, and while the disk is full."""
 SHUTDOWN_READ_BYTES_MAX = 8 << 20
-"""How much more is read from a connection at shutdown. The system buffers less than this of data already sent."""
+"""How much more is read from a connection at shutdown. It exceeds the amount that the system can have buffered."""
 
 
 class Server:

@@ -222,6 +222,7 @@ class MessageEnumerator(PartitionEnumerator):
         return Listed(url, partition, drain_end, self._skips_gaps)
 
     def finish(self) -> None:
+        """Makes each partition finish at its current end offset, and sends that offset to the partition's worker."""
         if self._drain_ends is not None:
             return
         listed = self._outages.retry(self._name, self._list)
@@ -255,6 +256,7 @@ class MessageEnumerator(PartitionEnumerator):
         return max(0, partition.end - position.offset)
 
     def cut(self, epoch: int, positions: Sequence[tuple[str, bytes]], future: Sequence[FutureRows]) -> Cut:
+        """Returns the offset range that the stream has read in each partition, so that a batch job can reread it."""
         from xxhash import xxh3_64_intdigest
 
         from mrcore.connectors.files.cut import Cut
@@ -278,6 +280,7 @@ class MessageEnumerator(PartitionEnumerator):
         self.on_drained(snapshot.partitions)
 
     def on_drained(self, cuts: Sequence[PartitionCut]) -> None:
+        """Saves the offsets at which reading ended, to be reported to the source's ``checkpointed()``."""
         positions = {cut.name.removeprefix(self._source.prefix): offset_position(cut.position) for cut in cuts}
         self._unsent = {name: position.offset for name, position in positions.items() if position is not None}
         if self._is_closed.is_set():

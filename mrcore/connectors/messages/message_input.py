@@ -52,7 +52,10 @@ class MessageInput:
         return tuple(dict.fromkeys([schema.texts for schema in schemas]))
 
     def rules_at_start(self, outages: Outages) -> MessageRules:
-        """Returns the message rules, after fetching the Avro reader's schemas if explicit columns skipped that step."""
+        """Returns the rules for parsing messages, first fetching the Avro reader's schemas if they are missing.
+
+        They are missing if the user stated the columns, because no schema inference has run then.
+        """
         rules = self.format.rules
         if rules.resolution == "inferred" and not rules.schemas:
             # A topic may still be empty, and a login may only read schemas by ID. Reading reports any other cause.
