@@ -157,6 +157,7 @@ class MessagePartition(PartitionReader["Columns"]):
         return self._clock_s
 
     def cut(self, *, is_first: bool) -> bytes:
+        """Returns the encoded position for the journal. Reading resumes if it was waiting for this record."""
         self._journaled = self._position
         self.needs_cut = False
         return self._journaled.encode()
@@ -164,6 +165,7 @@ class MessagePartition(PartitionReader["Columns"]):
     # ---- rows
 
     def read(self, now_s: float) -> Iterator[Columns]:
+        """Yields the rows of the next available messages. In a replay, it waits until they arrive."""
         initial_count = self.records + self.unreadable
         yield from self._read_once()
         while self._replay_end is not None and self.is_pending and initial_count == self.records + self.unreadable:
@@ -335,6 +337,7 @@ class MessagePartition(PartitionReader["Columns"]):
         self._replay_end = offset_position(position)
 
     def end_replay(self, *, is_finished: bool) -> None:
+        """Moves to the replayed epoch's end position, discarding prefetched messages if that lies outside them."""
         until = self._replay_end
         assert until is not None
         if until.log_id != self._log_id or not self._offset <= until.offset <= self._fetched_to:
