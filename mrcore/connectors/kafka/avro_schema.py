@@ -45,8 +45,7 @@ class AvroSchema:
         referenced: the schemas that define the types that this schema refers to by name.
 
     Raises:
-        ValueError, LookupError, TypeError, AttributeError, RecursionError: the schema is invalid. The methods may also
-        raise these.
+        ValueError, LookupError, TypeError, AttributeError, RecursionError: from any method, if the schema is invalid.
     """
 
     def __init__(self, text: str, referenced: Iterable[str] = ()) -> None:
