@@ -229,7 +229,10 @@ def _check(order: LineOrder, inputs: Sequence[Input], decoding: str, *, is_quiet
 def _read_small(
     inputs: Sequence[Input], order: LineOrder, decoding: str, bytes_max: int, budget: int
 ) -> list[bytes] | None:
-    """Reads all inputs into memory, or returns None if they exceed ``bytes_max`` or sorting exceeds ``budget``."""
+    """Returns the content of each input, for an in-memory sort.
+
+    Returns None if the inputs total more than ``bytes_max``, or if sorting them would need more memory than ``budget``.
+    """
     if sum(source.bytes for source in inputs) > bytes_max:
         return None
     texts = list[bytes]()

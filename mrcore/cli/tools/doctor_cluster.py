@@ -99,7 +99,7 @@ def _check_worker_addresses(place: ClusterPlace) -> str:
 
 
 def _check_gossip_and_ring(place: ClusterPlace) -> str:
-    """Checks that the coordinator receives gossip from all connected workers, and that the ring is consistent."""
+    """Checks that the coordinator gets gossip from all connected workers, and that the Chord ring is consistent."""
     from mrcore.distributed.driver.cluster_place import cluster_at
     from mrcore.distributed.driver.question import ask
     from mrcore.wire.member_views import AskMembers, AskRing, MembersView, RingView
