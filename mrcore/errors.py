@@ -250,7 +250,7 @@ def shorten_traceback(error: BaseException) -> None:
     caller = sys._getframe(1).f_back
     if os.environ.get("MRCORE_TRACEBACK") == "full" or (caller is not None and _package_of(caller) == "mrcore"):
         return
-    # Such an exit code rules out a bug in mrcore, so drop the worker's traceback as well.
+    # An exit code other than 1 rules out a bug in mrcore, so drop the worker's traceback as well.
     if getattr(error, "exit_code", 1) != 1 and hasattr(error, "__notes__"):
         error.__notes__ = [note for note in error.__notes__ if note and not note.startswith("Traceback (")]
     current: BaseException | None = error
@@ -286,8 +286,8 @@ def local_fault(error: E) -> E:
 def type_error(subject: str, reason: str, columns: Iterable[str] = ()) -> UsageError:
     """Returns the UsageError for an operation that does not accept the types of ``columns``.
 
-    ``subject`` is the lowered call, or empty. The failing public method replaces it with the call that the user wrote;
-    see :mod:`mrcore.dataflow.expr.type_errors`.
+    ``subject`` is the call in its internal (lowered) form, or empty. The failing public method replaces it with the
+    call that the user wrote; see :mod:`mrcore.dataflow.expr.type_errors`.
     """
     error = UsageError(f"{subject}: {reason}" if subject else reason)
     error._mismatch = reason
