@@ -57,7 +57,10 @@ class Outputs:
 
 
 def compare_outputs(ours: Fingerprint, theirs: Fingerprint, *, is_sorted: bool) -> Comparison:
-    """Returns how a peer's output relates to mrcore's. With ``is_sorted``, the line order must match too."""
+    """Returns how the output of a peer (a competing program) relates to mrcore's.
+
+    With ``is_sorted``, the line order must match too.
+    """
     if ours.digest == theirs.digest and Kind.UNREADABLE not in (ours.kind, theirs.kind):
         return Comparison("same", "")
     if _are_text(ours, theirs):
@@ -78,6 +81,7 @@ def _are_text(ours: Fingerprint, theirs: Fingerprint) -> bool:
 
 
 def _compare_lines(ours: Fingerprint, theirs: Fingerprint, is_sorted: bool) -> Comparison:
+    """Compares two text outputs by line count, content and order. Another order differs only if ``is_sorted``."""
     lines = f"{theirs.lines:,} {'line' if theirs.lines == 1 else 'lines'}"
     if ours.lines != theirs.lines:
         return Comparison("differs", f"{lines}, against mrcore's {ours.lines:,}")

@@ -33,7 +33,7 @@ def conclude(report: Report, baseline: Report | None) -> None:
 
 
 def matching_mrcore_result(report: Report, theirs: Result) -> Result:
-    """Returns the mrcore result that a peer's result is compared with.
+    """Returns the mrcore result with which the result of a peer (a competing program) is compared.
 
     It has the same input and cache state, the largest memory budget, and the peer's worker count (or the highest count,
     if the peer's command takes none).
@@ -111,7 +111,7 @@ def _compare_baseline(report: Report, baseline: Report) -> None:
 
 
 def _unpaired_ratio(before: Spread, now: Spread) -> Spread:
-    """Returns ``before / now``, with a range over all pairings of runs, since separate benchmarks are unpaired."""
+    """Returns ``before / now``: the ratio of the medians, and the lowest and highest ratio of any two runs."""
     return Spread(before.median / now.median, before.min / now.max, before.max / now.min)
 
 

@@ -81,6 +81,7 @@ class _Builder:
         self._header: bytes | None = None
 
     def add_file(self, path: Path) -> None:
+        """Adds the bytes and lines of one output file to the fingerprint."""
         # Each part file of a table repeats the header. Count it once, as in a single-file output.
         is_header = not _TABLE_SUFFIXES.isdisjoint(path.suffixes)
         for line in _lines_in(self._text_blocks(path)):

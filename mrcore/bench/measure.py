@@ -77,7 +77,7 @@ def measure(
 def prepare(files: Iterable[Path], touch_bytes: int = 0, *, is_cold: bool = False) -> None:
     """Flushes dirty pages, touches and frees memory, and reads the input into the page cache or evicts it.
 
-    The host of a virtual machine provides a page on first access, which is slow, and takes idle pages back.
+    Memory is touched because a virtual machine's host takes idle pages back, and is slow to provide them again.
     """
     os.sync()
     if size := touchable(touch_bytes):

@@ -127,6 +127,7 @@ def _figure(title: str, subtitle: str, plot: str) -> str:
 
 
 def _table(results: list[Result]) -> str:
+    """Returns the results as an HTML table, with the output digest of each setting in the last column."""
     titles, rows = table_of(results)
     lines = ["".join(f"<th>{title}</th>" for title in (*titles, "output digest"))]
     for row, result in zip(rows, results, strict=True):

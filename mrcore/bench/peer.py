@@ -45,6 +45,7 @@ def peer_command(name: str, template: str, inputs: Sequence[str], output: str, w
 
 
 def _ends_in_quotes(text: str) -> bool:
+    """Returns whether the start of a shell command ends inside an open quote."""
     try:
         shlex.split(text)
     except ValueError:

@@ -184,7 +184,10 @@ def _fractions(corpus: Corpus, whole: Content, shares: list[float], work: Path) 
 def _trials(
     jobs: Mapping[str, Job], peers: Mapping[str, str], inputs: Mapping[float, tuple[Corpus, Content]], options: Options
 ) -> Iterator[Trial]:
-    """Yields the trials of one round. Peers follow the trial with which they are compared."""
+    """Yields the trials of one benchmark round: each program at each combination of the swept options.
+
+    A peer (a competing program) follows the mrcore trial with which it is compared.
+    """
     uncompressed = {share: inputs[share][0].uncompressed_bytes() for share in options.fraction}
     for job, cache, share, workers in product(jobs, options.cache, options.fraction, options.workers):
         source = (*inputs[share], uncompressed[share])
@@ -197,6 +200,7 @@ def _trials(
 
 
 def _write(report: Report, folder: str) -> None:
+    """Writes the report as ``bench.json`` and ``bench.html``, creating the directory if needed."""
     texts = msgspec.json.format(msgspec.json.encode(report), indent=1) + b"\n", page_of(report).encode()
     with writing(os.fsencode(folder)):
         Path(folder).mkdir(parents=True, exist_ok=True)

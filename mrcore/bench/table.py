@@ -32,6 +32,7 @@ def table_of(results: list[Result]) -> tuple[list[str], list[list[str]]]:
 
 
 def _columns() -> dict[str, Cell]:
+    """Returns, by column title, the function that formats a result for that column of the table."""
     return {
         "setting": label_of,
         "wall s": _range_of("seconds"),
@@ -53,10 +54,12 @@ def _columns() -> dict[str, Cell]:
 
 
 def _range_of(name: str) -> Cell:
+    """Returns a function that formats the median and range of a result's metric ``name``, or "" if absent."""
     return lambda result: str(result.summary.get(name, ""))
 
 
 def _median_of(name: str, unit: int = 1) -> Cell:
+    """Returns a function that formats the median of a result's metric ``name`` in ``unit``, or "" if absent."""
     return lambda result: number(result.summary[name].median / unit) if name in result.summary else ""
 
 
