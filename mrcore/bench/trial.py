@@ -94,6 +94,7 @@ class Trial(NamedTuple):
         return [path for path in files_in(output) if path.parent != output or path.name not in _BOOKKEEPING]
 
     def _report_in(self, stdout_path: Path) -> dict[str, Any]:
+        """Returns the JSON job report in the first line of a run's standard output."""
         with stdout_path.open("rb") as file:
             try:
                 return dict(json.loads(file.readline()))
@@ -103,6 +104,7 @@ class Trial(NamedTuple):
                 ) from None
 
     def _failure(self, status: int, errors: str) -> MrcoreError:
+        """Returns the error for a failed run. ``errors`` is the end of its stderr; a negative status is a signal."""
         outcome = f"failed with status {status}" if status > 0 else f"was killed by signal {-status}"
         reason = " ".join(f"\n{errors}".rpartition("\nmrcore: ")[2].split()) or "run it by itself to see why"
         error = MrcoreError(f"{'peer ' if self.setting.peer else ''}{self.setting} {outcome}: {reason}")

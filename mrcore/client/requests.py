@@ -172,7 +172,7 @@ class Requests:
 
     @contextlib.contextmanager
     def _open(self, method: str, path: str, body: bytes | None, headers: Mapping[str, str]) -> Iterator[Any]:
-        """Sends one request on a new connection and yields the response. Raises an error for a status from 300.
+        """Sends one request on a new connection and yields the response. Raises for a status of 300 or above.
 
         The response's ``line`` attribute is the socket, so that the caller can change its timeout.
         """
@@ -207,6 +207,7 @@ class Requests:
                 yield response
 
     def _error_of(self, response: http.client.HTTPResponse, size: int) -> Exception:
+        """Returns the exception for an HTTP error response. ``size`` is the length of the request body."""
         try:
             problem = msgspec.json.decode(response.read(PIECE_BYTES), type=Problem)
         except (msgspec.MsgspecError, ValueError, *_LOST):
