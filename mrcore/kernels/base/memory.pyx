@@ -35,8 +35,7 @@ class BatchTooLargeError(BudgetError):
 
 
 def check_batch_memory(size):
-    """Returns the current batch's memory limit in bytes, or raises :class:`BatchTooLargeError` if ``size`` exceeds it.
-    """
+    """Returns the memory limit of a batch in bytes, or raises :class:`BatchTooLargeError` if ``size`` exceeds it."""
     limit = BATCH_MEMORY_LIMIT.get()
     if size > limit:
         # The caller that reports the error embeds this text in its own message.

@@ -218,7 +218,10 @@ cdef class ExampleWriter:
         return 0
 
     cdef int add_gram(self, size_t start, size_t end, uint8_t flags) except -1:
-        """Buffers the hashes of the chain's words ``[start, end)`` and of their tail, unless too short for a tail."""
+        """Buffers two hashes for the n-gram ``self.chain[start:end]``: of all its words, and of its last few words.
+
+        The hash of the last few words (the tail) goes into the Bloom filter. An n-gram too short for a tail is skipped.
+        """
         cdef size_t tail_start = mr_grams_tail_start(&self.grams, self.chain, end)
         if tail_start == MR_GRAM_NONE:
             return 0
@@ -250,8 +253,8 @@ cdef class ExampleWriter:
 def write_index(Records records not None, allocate, size_t start, size_t stop, write):
     """Builds the n-gram index for a range of the examples, and passes its bytes to ``write``.
 
-    An example is in the range if the examples before it need from ``start`` to less than ``stop`` bytes, as counted by
-    :func:`add_examples`.
+    ``start`` and ``stop`` are byte offsets into all examples laid end to end, with the sizes that :func:`add_examples`
+    counts. The index gets the examples that begin in ``[start, stop)``.
     """
     cdef Arena all_grams = Arena(allocate)
     cdef Arena tails = Arena(allocate)
@@ -426,7 +429,8 @@ cdef class Index:
     cdef int search_by_count(self, Documents batch, uint64_t document, bint counts_examples) except -1:
         """Looks up the n-grams that end in the current chunk of words, where an n-gram has exactly ``n`` words.
 
-        This suffices if only scripts with spaces can match. Only the ends whose tail passes the Bloom filter are tried.
+        This suffices if only scripts with spaces can match. An n-gram is looked up only if its last few words (its
+        tail) pass the Bloom filter.
         """
         cdef uint16_t[MR_SHINGLES_WORDS] hits
         cdef mr_words *words = &batch.words
@@ -444,7 +448,11 @@ cdef class Index:
         return 0
 
     cdef int search_by_weight(self, const mr_words *words, uint64_t document, bint counts_examples) except -1:
-        """Looks up the n-grams that end in a chunk of words in any script, measuring their length by word weights."""
+        """Looks up the n-grams that end in a chunk of words in any script.
+
+        The length of an n-gram is the sum of its words' weights, so that scripts without spaces need more words than
+        ``n``.
+        """
         cdef uint16_t[MR_SHINGLES_WORDS] ends
         cdef const mr_gram_total *totals = self.window.totals
         cdef size_t hit, start, end, gram_start, last_start
@@ -454,7 +462,7 @@ cdef class Index:
         ):
             end = ends[hit]
             gram_start = mr_grams_start(&self.gram_shape, totals, end)
-            # If the index has examples shorter than an n-gram, try every length from the tail upwards.
+            # If the index has examples shorter than an n-gram, try the shorter lengths too.
             if self.head.flags & HAS_WHOLE:
                 last_start = mr_grams_tail_start(&self.gram_shape, totals, end)
             elif gram_start != MR_GRAM_NONE:

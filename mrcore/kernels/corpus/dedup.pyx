@@ -240,8 +240,8 @@ cdef int add_duplicate_verdict(BucketWriter to, uint64_t position, uint32_t numb
                 Scratch scratch) except -1:
     """Writes a verdict that the document at ``position`` duplicates the document at ``kept_position``.
 
-    With ``counts``, also writes a COPY verdict for the kept document, unless it is a reference document. There is one
-    partition per task of the corpus; the tasks of reference documents have higher numbers.
+    With ``counts``, also writes a COPY verdict, which adds 1 to the kept document's count of duplicates. A reference
+    document gets none, because only the tasks that read the corpus itself have a partition.
     """
     if counts and kept_position >> TASK_SHIFT < to.buffer.partitions:
         add_verdict(to, kept_position >> TASK_SHIFT, kept_position, COPY, position, mr_string(NULL, 0), scratch)
@@ -339,7 +339,10 @@ def star(Records edges not None, BucketWriter to not None, bint is_large):
 
 
 def label_stars(Records edges not None, BucketWriter to not None):
-    """Sends ``(node, root)`` to the task of each node, including the roots. Every component must already be a star."""
+    """Sends ``(node, root)`` to the task of each node, including the roots.
+
+    Every connected component must already be a star: each edge leads directly to the component's root.
+    """
     while not edges.is_over:
         add_edge(to, edges.first, get(edges.key.at + 8), True)
         add_edge(to, get(edges.key.at + 8), get(edges.key.at + 8), True)
