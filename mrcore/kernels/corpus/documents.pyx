@@ -619,7 +619,7 @@ cdef class Documents:
                 repeats.advance()
             while verdicts.first < position:
                 verdicts.advance()
-            # Visit the units until no deletion is left. Bit 0 of the mask stands for the current unit.
+            # Visit the lines or paragraphs until no deletion is left. Bit 0 of the mask stands for the current one.
             while (verdicts.first == position or repeats.first == position or cut_mask) and self.reasons[index] is None:
                 unit = mr_document_next_unit(&cursor, end, paragraphs)
                 if not unit.size:
@@ -656,7 +656,10 @@ cdef class Documents:
             self.ends[index + 1] = used
 
     def log(self, BucketWriter to not None, uint32_t partition, bint only_skipped):
-        """Writes the removal reasons for :meth:`replay` in the next pass; with ``only_skipped``, only of bad lines."""
+        """Writes the reason for each removed document, which :meth:`replay` reads in the next pass.
+
+        With ``only_skipped``, writes only the documents that were skipped as malformed.
+        """
         cdef uint8_t[8] key
         cdef size_t index
         for index in range(self.count):
@@ -896,7 +899,10 @@ cdef class ChunkedRecordWriter:
 
 
 cdef bytes format_reason(Records verdict, Places places, bytes head, Scratch out):
-    """Returns the removal reason for a verdict: ``head``, the file and row of its cause, and its remaining JSON."""
+    """Builds the JSON text that reports why a document is removed, from the current record of ``verdict``.
+
+    The text is ``head``, then the file and row of the document or example that it matches, then the rest of the record.
+    """
     out.used = 0
     put_bytes(out, head)
     places.put(out, get(verdict.value.at))

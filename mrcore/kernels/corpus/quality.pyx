@@ -98,7 +98,9 @@ cdef class QualityJudge:
         """Applies the rules to the texts in ``data``, where text i spans ``offsets[i]`` to ``offsets[i + 1]``.
 
         Returns:
-            The fields of :class:`mrcore.corpus.quality_rules.Judged`.
+            The fields of :class:`mrcore.corpus.quality_rules.Judged`: for each text, the index of the rule that it
+            failed (negative if none) and the value measured; all statistics, if ``statistics`` is set; and the new
+            texts with their offsets, if a line rule changed any.
 
         Raises:
             ValueError: the offsets do not fit the data and its padding, or the scratch memory is too small or
