@@ -107,7 +107,8 @@ class DatasetWriter:
 
     def __exit__(self, *error: object) -> None:
         self._is_over.set()
-        if not self._is_written:  # otherwise the coordinator would hold the claim for half a minute
+        # Release the claim on the name, which the coordinator would otherwise hold for half a minute.
+        if not self._is_written:
             self._send_best_effort(msgspec.structs.replace(self._claim, is_over=True), DatasetClaimed)
 
     def take_back(self) -> None:

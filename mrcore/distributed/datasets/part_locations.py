@@ -48,7 +48,7 @@ class PartLocations:
     # ---- publishing -----------------------------------------------------------------------
 
     def record_report(self, news: DatasetNews) -> None:
-        """Updates this worker's ring entries from a report that it sends to the coordinator."""
+        """Updates this worker's part locations in the Chord ring, from a report that it sends to the coordinator."""
         if isinstance(news, PartGone):
             self._own.drop(_entry_of(list_name(news.dataset), news.part), news.part)
         elif isinstance(news, PartsHeld):
@@ -92,7 +92,10 @@ class PartLocations:
             self._node.ring.read(position, lambda result, file=file: on_read(file, result))  # type: ignore[misc]
 
     def _is_lost(self, file: RemoteFile) -> bool:
-        """Returns whether a file is a part with no live holder, according to gossip, and no cached lookup."""
+        """Returns whether a file is a dataset part whose location must be looked up in the Chord ring.
+
+        That is the case if gossip shows none of its known holders as alive, unless a recent lookup is cached.
+        """
         if not file.hosts or not self._node.ring.number:
             return False
         looked_up_at, _ = self._lookups.get((file.list, file.number), (0.0, ()))
@@ -121,5 +124,5 @@ class PartLocations:
 
 
 def _entry_of(name: str, part: int) -> str:
-    """Returns the name of the ring entry that covers a part of the given file list."""
+    """Returns the key under which the Chord ring stores a part's holders. ``BLOCK`` consecutive parts share a key."""
     return f"{name}.{part // BLOCK * BLOCK}"

@@ -86,6 +86,6 @@ class PartPlaces:
 
 
 def replica_matches(replica: HeldPart, parts: Sequence[PartFacts], *, is_damaged: bool = False) -> bool:
-    """Returns whether a replica has its part's size and checksum, and is intact (or, with ``is_damaged``, corrupt)."""
+    """Returns whether a replica has the expected size and checksum, and its corruption flag equals ``is_damaged``."""
     expected = parts[replica.part]
     return (replica.size_bytes, replica.check, replica.is_damaged) == (expected.size_bytes, expected.check, is_damaged)

@@ -67,6 +67,7 @@ class PartScrubber:
             pause_s = min(interval_s / 4, _PAUSE_S_MAX)
 
     def _is_due(self, part: HeldPart, interval_s: float) -> bool:
+        """Returns whether a part needs verifying. Its checksum file's mtime is the time of the last check."""
         try:
             age_s = time.time() - os.stat(self._store.path(part.dataset, part.part) + SUMS).st_mtime
         except OSError:
@@ -98,4 +99,5 @@ def default_interval_s(held_bytes: int) -> float:
 
 
 def _cost(part: HeldPart) -> int:
+    """Returns the bytes that verifying a part counts as. There is a minimum, because each part costs a seek."""
     return max(_PART_BYTES_MIN, part.size_bytes)
