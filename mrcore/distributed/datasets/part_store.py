@@ -138,7 +138,7 @@ class PartStore:
             )
 
     def _with_owner_mark(self, dataset: str, parts: Iterable[HeldPart]) -> list[HeldPart]:
-        """Returns the parts with the owner mark by which a coordinator recognizes its own datasets."""
+        """Returns the parts tagged with a hash of the dataset's key, by which a coordinator recognizes its own."""
         key = self._keys.get(dataset)
         owner = b"" if key is None else owner_mark(key)
         return [msgspec.structs.replace(part, owner=owner) for part in parts]

@@ -219,7 +219,10 @@ class PartUpkeep:
     def _order_copy(
         self, target: ReplicationTarget, number: int, intact: list[str], bad: list[str], now: float
     ) -> None:
-        """Orders a replica on another host, preferring a worker with a bad replica over the next in rotation."""
+        """Orders one more replica of a part, on a host that has no intact replica.
+
+        A worker with a corrupt replica is preferred, and repairs it. Otherwise the workers take turns.
+        """
         hosts = {self.present[name].host for name in intact}
         repairable = [name for name in bad if (target.dataset, number, name) not in self._repairs]
         worker = next((name for name in repairable if self._can_take_copy(name, hosts, now)), None)

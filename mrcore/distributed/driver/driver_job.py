@@ -162,6 +162,7 @@ class DriverJob:
         self._send_unwritten()
 
     def _send_unwritten(self) -> None:
+        """Pushes the job's memory-only blob, which holds its message sources, to the coordinator, if there is one."""
         if self._unwritten:
             self._link.say(BlobPiece(name_of_bytes(self._unwritten), 0, self._unwritten))
 
@@ -371,7 +372,7 @@ class DriverJob:
     # ---- ledgers----------------------------------------------------------------------------------
 
     def _load_snapshot(self, message: wire.StepKnown) -> None:
-        """Replaces a step's ledger with the coordinator's snapshot, and delivers the results that it contains."""
+        """Replaces the driver's copy of a step's state with the coordinator's snapshot, and delivers its results."""
         step = self._steps.get(message.step)
         ledger = decode_ledger(message.image)
         if step is None or message.step not in ledger.jobs:
@@ -390,7 +391,11 @@ class DriverJob:
         step.tasks.inbox.put(("accepted", _is_complete(ledger.jobs[message.step])))
 
     def _apply(self, record: Record) -> None:
-        """Applies a journal record to its step's ledger, and acts on commits, losses and verification results."""
+        """Applies a journal record to the driver's copy of its step's state.
+
+        A commit delivers the task's result, the loss of a requested output triggers its recomputation, and a
+        verification record updates the job's history or reports an eviction.
+        """
         name = getattr(record, "job", "")
         ledger = self._ledgers.get(name)
         step = self._steps.get(name)
@@ -470,4 +475,5 @@ class DriverJob:
 
 
 def _is_complete(job: JobLedger) -> bool:
+    """Returns whether a step has not ended, and all tasks of its last stage are committed."""
     return not job.outcome and all(attempt >= 0 for attempt in job.stages[-1].attempts)
