@@ -177,7 +177,7 @@ class ClusterExecutor:
         """Does nothing, because the cluster's size is not under the job's control."""
 
     def run(self, step: Step, watcher: Watcher = NOBODY) -> Iterator[tuple[int, TaskResult]]:
-        """Runs a step, or replays its saved results, and yields each result with its half (0: map, 1: merge)."""
+        """Runs a step, or replays its saved results. Yields (0, result) for map tasks and (1, result) for merges."""
         self._watcher.to = watcher
         number = self._steps if step.number is None else step.number
         self._steps = self._steps + 1
@@ -189,7 +189,7 @@ class ClusterExecutor:
         count = len(step.tasks) + (step.merge.tasks if step.merge else 0)
         for half, result in self._run_halves(number, step, watcher):
             results.append((half, result))
-            if len(results) == count:  # save them before the cluster drops the first half and its counters
+            if len(results) == count:  # save them before the cluster drops the map tasks and their counters
                 self._runs.save_results(number, results, stays=step.stays)
             yield half, result
         if not results or len(results) != count:
@@ -238,7 +238,7 @@ class ClusterExecutor:
         self.remove([result.output for result in map_results])
 
     def _discard_wrong_guess(self, tasks: StepTasks) -> None:
-        """Ends a merge that was started with wrongly guessed specs, and deletes its fetched outputs."""
+        """Ends a merge that was started early with task specs that proved wrong, and deletes its fetched outputs."""
         del self._live_output_counts[tasks.name]
         self._end(tasks.name)
         with contextlib.suppress(queue.Empty):
@@ -288,9 +288,9 @@ class ClusterExecutor:
     def _results(
         self, tasks: StepTasks | None, half: int, watcher: Watcher, merge_tasks: StepTasks | None = None
     ) -> Iterator[tuple[int, TaskResult]]:
-        """Yields the results of a step's map or merge tasks as they arrive.
+        """Yields ``(half, result)`` for each task as its result arrives. ``half`` is 0 for map tasks and 1 for merges.
 
-        The last argument is a merge that was started early. The cluster must accept it too before the driver detaches.
+        ``merge_tasks`` is a merge that was started early. The cluster must accept it too before the driver detaches.
         """
         for _ in range(0 if tasks is None else self._live_output_counts[tasks.name]):
             assert tasks is not None

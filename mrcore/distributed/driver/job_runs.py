@@ -72,9 +72,10 @@ class JobRuns:
         self._complete = opened.complete
 
     def name(self, number: int, half: int) -> str:
-        """Returns the cluster name for half of a step, reusing an earlier run's name if that can be resumed.
+        """Returns the name on the cluster of a step's map tasks or merge, reusing an earlier run's name if resumable.
 
-        ``half`` is 0 for the map tasks, 1 for the merge, and 2 for a merge restarted after a wrong guess.
+        ``half`` is 0 for the map tasks and 1 for the merge. It is 2 for a merge that is restarted because it was
+        started early with the wrong task specs.
         """
         names = [f"{self.job}-{step_name(number, run)}{'m' * half}" for run in range(self._runs, -1, -1)]
         return next((name for name in names if name in self._alive and self._can_resume(number)), names[0])
@@ -179,7 +180,7 @@ def next_run(folder: bytes) -> tuple[str, int]:
 
 
 def name_in(folder: bytes) -> str:
-    """Returns the cluster name of the job that owns a directory, or "" if it has none."""
+    """Returns the name that a directory's job has on the cluster, or "" if it has none."""
     try:
         data = read_sealed(os.path.join(folder, b"cluster"))
         return "" if data is None else msgspec.msgpack.decode(data, type=_Name).job

@@ -261,6 +261,7 @@ class TaskPacker:
 
 
 def _checksum(path: bytes, size: int) -> int:
+    """Returns a checksum of samples from a file's first ``size`` bytes, which identifies it after it has grown."""
     with open_input(path) as fd, reading(path):
         return prefix_checksum(fd, size, SAMPLED_BYTES)
 

@@ -131,6 +131,7 @@ class MemberConnections:
             self._drop(addresses, outgoing, error)
 
     def _connected(self, addresses: tuple[str, ...], outgoing: _Outgoing, known: AuthenticatedConnection) -> None:
+        """Starts using a newly authenticated connection to a member, and sends the messages queued for it."""
         outgoing.dialler = None
         outgoing.connection = known.connection
         self._refused.pop(addresses, None)
