@@ -34,7 +34,10 @@ FIELDS = {"output": "output", "reducers": "reducers", "combiner": "combiner", "w
           "memory": "resources.memory"}  # fmt: skip
 """Options of the command that are fields of a submission."""
 CODE_VERBS = ("score", "rewrite", "streaming")
-"""Verbs that need a service that accepts uploaded code. Unlike ``run``, they could call anything under --jobs-dir."""
+"""Commands allowed only if the service accepts uploaded code.
+
+Unlike ``run``, they could call anything under ``--jobs-dir``.
+"""
 FILE_VERBS = ("run", "score", "rewrite")
 """Verbs that load a Python file."""
 WORDS_BYTES_MAX = 1 << 20
@@ -245,9 +248,11 @@ class CommandLines:
             raise UsageError("streaming runs its programs in a directory of their own: omit cwd")
 
     def _job_input(self, raw_path: str, *, is_local: bool) -> str:
+        """Returns a submitted input, resolved and checked. A cluster job's ``cluster:NAME`` is returned unchanged."""
         return raw_path if not is_local and _DATASET.fullmatch(raw_path) else self._input(raw_path)
 
     def _weighted_input(self, source: str, *, is_local: bool) -> str:
+        """Returns a ``PATH=WEIGHT`` input of ``mix``, with its path resolved and checked."""
         path, _, weight = source.rpartition("=")
         if not path or not re.fullmatch(r"[0-9.eE+-]+", weight):
             raise UsageError(f"a source has no weight: {source}: write PATH=WEIGHT, as in web/=0.7")

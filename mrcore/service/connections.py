@@ -72,6 +72,7 @@ class _LimitedProtocol(HttpToolsProtocol):
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
+        """Parses received bytes, and aborts the connection if the headers or the body exceed their size limits."""
         if self._is_pipelined:
             return
         # Empty lines start no request, and would otherwise keep the connection open forever.

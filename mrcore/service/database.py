@@ -197,7 +197,7 @@ class Database:
         return await asyncio.wrap_future(self.write_later(change))
 
     def write_later(self, change: Callable[[sqlite3.Connection], T]) -> Future[T]:
-        """Queues ``change`` and returns its future. Without waiting for it, use this only if losing it is harmless."""
+        """Queues ``change`` and returns its future. Callers must wait for it unless losing the change is harmless."""
         future: Future[T] = Future()
         future.set_running_or_notify_cancel()  # so that it is written even if its request is cancelled
         self._writes.put((change, future))
@@ -252,6 +252,7 @@ class Database:
             future.set_result(result)
 
     def _refusal(self, error: sqlite3.Error) -> Refusal:
+        """Converts an SQLite error to an HTTP error. A corrupt database also stops the service."""
         if _code(error) == sqlite3.SQLITE_FULL:
             return disk_full()
         if _code(error) in _DAMAGED:

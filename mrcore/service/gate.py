@@ -125,7 +125,11 @@ class Gate:
         return None if cookie is None else self._access.by_session(cookie, address_of(request))
 
     def refuse_unauthenticated(self, request: Request, *, has_tried: bool) -> Refusal:
-        """Returns the error for a request without a valid token. Its rate limit never affects valid tokens."""
+        """Returns the error for a request without a valid token.
+
+        ``has_tried`` means that it sent a wrong token. Such requests are rate-limited per address, which never affects
+        valid tokens.
+        """
         if has_tried:
             if wait_s := self._failure_limiter.take(address_of(request)):
                 return _too_many("too many wrong tokens", wait_s)

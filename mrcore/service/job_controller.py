@@ -257,6 +257,7 @@ class JobController:
 
 
 async def _remove(record: StoredJob) -> None:
+    """Deletes a job's history record, with retries because another process may briefly hold its lock."""
     for _ in range(_REMOVE_TRIES):
         await asyncio.to_thread(remove_record, os.path.dirname(record.folder), record.id)
         if not os.path.lexists(record.folder):
