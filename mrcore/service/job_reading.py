@@ -136,6 +136,7 @@ def _paths(about: dict[str, Any]) -> list[str]:
 
 
 def _phases(status: dict[str, Any], job: Job) -> list[PhaseCount]:
+    """Returns the finished tasks, total tasks and percentage of each phase in a job's status record."""
     phases = []
     for name, (done, tasks) in _field(status, "tasks", dict[str, tuple[int, int]], {}).items():
         share = min(1.0, done / tasks) if tasks > 0 else 1.0

@@ -50,7 +50,10 @@ def remove_variables(path: str) -> None:
 
 
 def sweep_variables(state: str, is_needed: Callable[[str], bool]) -> None:
-    """Removes the variables files, except very recent ones, of jobs for whose ID ``is_needed`` is false."""
+    """Removes the environment variable file of each job for which ``is_needed(job_id)`` is false.
+
+    Very recent files are kept, because their job may not be in the database yet.
+    """
     with contextlib.suppress(FileNotFoundError), os.scandir(variables_path(state, "")) as entries:
         for entry in entries:
             if time.time() - entry.stat().st_mtime > _YOUNG_S and not is_needed(entry.name):

@@ -182,6 +182,7 @@ class JobWatch:
         return [ticket.memory for ticket in self._running]
 
     def _why_waiting(self, identity: str) -> str:
+        """Returns the reason, as shown to users, why the queued job with this ID has not started."""
         running = self._running
         if time.monotonic() < self._paused_until:
             return self._pause_reason

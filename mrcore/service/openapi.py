@@ -120,6 +120,7 @@ def _query(name: str, field: dict[str, Any], required: list[str]) -> dict[str, A
 
 
 def _responses(operation: Operation, schema: dict[str, Any] | None) -> dict[str, Any]:
+    """Returns the OpenAPI ``responses`` object of an operation. ``schema`` describes its JSON result, if any."""
     content: dict[str, Any] = {JSON: {"schema": schema}} if schema else {kind: {} for kind in operation.gives}
     responses: dict[str, Any] = {
         str(operation.status): {"description": "Success.", **({"content": content} if content else {})}

@@ -146,6 +146,7 @@ class HttpService:
             ready.put(None)
 
     async def _serve(self, listening: socket.socket, ready: _Ready) -> None:
+        """Restores jobs and streams, then serves HTTP and runs the background tasks until the service is closed."""
         service = self._service
         await service.watch.recover()
         await service.streams.restarts.recover()
