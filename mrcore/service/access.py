@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 PREFIX = "mrcore-api-"
 SESSION_S = 7 * 86_400
 CODE_S = 600
-# per token
+# The session limit is per token. The other two limits are for the whole service.
 SESSIONS_MAX = 100
 CODES_MAX = 1000
 TOKENS_MAX = 10_000

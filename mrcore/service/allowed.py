@@ -77,7 +77,10 @@ class AllowedPaths:
         return path
 
     def _resolve_url(self, url: str) -> str:
-        """Returns the URL with its allowed prefix's spelling of the scheme, which selects the store's settings."""
+        """Returns a URL that is under an allowed prefix, and raises Refusal for any other.
+
+        The result spells the scheme as the prefix does (``s3`` or ``s3a``), because that selects the store's settings.
+        """
         for prefix in sorted(self.prefixes, key=lambda prefix: -len(prefix.partition("://")[2])):
             if is_under_url(canonical_url(url), canonical_url(prefix)):
                 return f"{prefix.partition('://')[0]}://{url.partition('://')[2]}"
@@ -115,6 +118,7 @@ class AllowedPaths:
         return fd
 
     def _check(self, path: str, raw_path: str) -> None:
+        """Raises Refusal if a resolved path is in the service's state directory, or outside the allowed directories."""
         if is_under(path, self._state_dir):
             raise Refusal(403, "not_allowed", f"not allowed: {raw_path}: the service keeps its state there")
         if not any(is_under(path, root) for root in self.folders):

@@ -77,6 +77,7 @@ class _PathHandler:
         await response(scope, receive, send_guarded)
 
     async def _answer(self, request: Request) -> Response:
+        """Checks a request's host and credentials, calls the handler for its method, and returns the response."""
         gate = self._service.gate
         if self._path not in _ANY_HOST:
             gate.check_host_and_origin(request)
@@ -92,6 +93,7 @@ class _PathHandler:
         return await performer(Call(self._service, request, caller))
 
     def _refuse(self, request: Request, refusal: Refusal) -> Response:
+        """Returns the response for a rejected request: a JSON error, or the sign-in page for a browser's 401."""
         problem = refusal.problem
         if problem.status == 401 and self._path in pages.BROWSER_PATHS:
             return pages.sign_in_page(problem.detail if self._path == pages.LOGIN else "")

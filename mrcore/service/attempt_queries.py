@@ -37,7 +37,7 @@ BARS_MAX = 2000
 MARKS_MAX = 500
 LANES_MAX = 64
 PARTITIONS_MAX = 256
-# multiples of the median
+# An attempt counts as slow, or its input as large, from these multiples of its stage's median.
 SLOW = 1.5
 LARGE = 1.5
 SLOW_LEAST_S = 0.05  # minimum excess over the median; less is noise
@@ -247,7 +247,11 @@ def samples_of(table: AttemptTable) -> list[Sample]:
 
 
 def timeline_of(table: AttemptTable, window: Window) -> Timeline:
-    """Returns the attempts in a time window: as bars if they are few, otherwise as counts per lane and column."""
+    """Returns the chart data for the attempts in a time window.
+
+    If there are few attempts, each gets a bar. Otherwise they are counted per lane (a row of the chart, for one or more
+    workers) and time column, and only failed or lost attempts get bars.
+    """
     first = window.from_s
     columns = window.columns
     last = max(first + 1e-6, table.end_s if window.to_s is None else window.to_s)
@@ -305,12 +309,13 @@ def _phases(table: AttemptTable, first: float, last: float, columns: int) -> lis
 
 
 def _lane_names(table: AttemptTable, lanes: int) -> list[str]:
-    """Returns a label for each lane: its first worker's name, and ``+N`` if N more workers share it."""
+    """Returns a label for each row of the timeline: its first worker's name, and ``+N`` if N more share the row."""
     groups = [table.workers[lane::lanes] for lane in range(min(lanes, len(table.workers)))]
     return [(group[0].name or "driver") + (f" +{len(group) - 1}" if group[1:] else "") for group in groups]
 
 
 def _bar(table: AttemptTable, row: int, lanes: int) -> Bar:
+    """Returns the timeline bar for the attempt in ``row``. Workers share the chart's ``lanes`` rows round-robin."""
     stage = table.stages[table.stage[row]]
     return Bar(
         f"{stage.id}.{table.task[row]}",

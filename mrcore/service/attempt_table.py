@@ -168,7 +168,7 @@ class AttemptTable:
         return True
 
     def _set_representative(self, stage: StageRows, row: int) -> None:
-        """Makes the attempt in ``row`` represent its task, replacing the previous representative."""
+        """Makes the attempt in ``row`` the one that task lists show for its task, replacing the previous one."""
         task = self.task[row]
         if previous := stage.representative_rows[task]:
             self.flags[previous - 1] &= ~REPRESENTATIVE

@@ -142,6 +142,10 @@ class Bundles:
         self._bytes += _bytes_in(folder)
 
     def _unzip(self, blob: str, folder: str) -> None:
+        """Validates a zip file and extracts it into ``folder``.
+
+        Raises Refusal if it is unsafe, corrupt or too large.
+        """
         if _entries_at_most(blob) > 10 * ENTRIES_MAX:  # zipfile would hold 500 bytes for each
             raise _unsafe(f"it has more than {ENTRIES_MAX:,} entries")
         try:
