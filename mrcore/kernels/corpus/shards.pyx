@@ -167,7 +167,7 @@ cdef class BlockWriter:
         return origin.tokens
 
     cdef int put_origin(self, uint64_t position, const uint8_t *written_id, size_t size) except -1:
-        """Appends the end of a document's CSV line to the origins: its id, source file and row number."""
+        """Appends a document's id, source file and row number to ``self.origins``, as the last fields of a CSV line."""
         cdef bytes field
         cdef int64_t first_position, first_row
         if size >= 2 and written_id[0] == ord('"') and is_plain(written_id + 1, size - 2):
@@ -184,7 +184,7 @@ cdef class BlockWriter:
         return put_integer(self.origins, first_row + <int64_t>position - first_position, b"\n")
 
     cdef int flush(self) except -1:
-        """Sends the current block of each stream, keyed by partition and block number, and starts a new block."""
+        """Sends the buffered lengths, origins and token ids, keyed by partition and block number, and clears them."""
         cdef uint8_t[16] key_bytes
         cdef mr_string key = mr_string(&key_bytes[0], 16)
         put(&key_bytes[0], self.number)

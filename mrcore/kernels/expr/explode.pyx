@@ -121,7 +121,7 @@ cdef class Exploder:
         """Yields the exploded rows of a batch as new batches, each valid until the next is requested.
 
         Raises:
-            OverflowError: see :func:`mrcore.kernels.expr.list_functions.list_error`.
+            OverflowError: a value is not a list, an element has the wrong type, or the lists of a row differ in length.
         """
         self.begin(columns)
         while True:

@@ -1,9 +1,9 @@
 """The base class of the operations that :mod:`mrcore.kernels.expr.compute` calls through a function pointer.
 
-Each namespace of operations (``str.*``, ``dt.*`` and so on) has a module ``NAMESPACE_functions``, whose ``bind(name,
-types, options)`` returns a :class:`Function`. Its arguments are the operation's name without the namespace, the types
-of the column arguments followed by the result type, and the option values (see
-:class:`mrcore.engine.expr.expressions.Operation`).
+The namespaces ``str.*``, ``math.*`` and ``list.*`` each have a module ``NAMESPACE_functions``, whose ``bind`` returns a
+:class:`Function`. Its arguments are the operation's name without the namespace, the types of the column arguments
+followed by the result type, and the option values (see :class:`mrcore.engine.expr.expressions.Operation`). The modules
+of the other namespaces export a subclass instead.
 """
 from mrcore.kernels.base._c cimport MR_CORRUPT
 
