@@ -64,10 +64,10 @@ cdef object error_of(const mr_list_fault *fault, str kind, str operation):
 
 
 def cell_error(int fault, bytes cell not None, layout, str kind, index, str of):
-    """Decodes the binary-encoded value ``cell``, and returns its :func:`list_error`.
+    """Returns the exception for a failed list operation on ``cell``, a nested value in mrcore's binary encoding.
 
-    ``layout`` describes the whole list or struct. For ``OTHER_ELEMENT``, ``cell`` holds only the offending element or
-    field.
+    The value is decoded for the message. ``layout`` describes the whole list or struct. For ``OTHER_ELEMENT``, ``cell``
+    holds only the offending element or field. The other arguments are those of :func:`list_error`.
     """
     from mrcore.kernels.values.cells import codec_of
 
@@ -113,9 +113,9 @@ def bind(str name not None, types, options, layout=None, uint32_t field=0):
 
     Args:
         options: the operation's flags, followed by the element type.
-        layout: the layout of the first argument, if it holds binary cells instead of JSON. ``mr_member_read`` must be
-            able to read their members as the element type.
-        field: the index of the struct field that the ``field`` operation extracts from such cells.
+        layout: the layout of the first argument, if its values are binary-encoded instead of JSON. ``mr_member_read``
+            must be able to read their members as the element type.
+        field: the index of the struct field that the ``field`` operation extracts from such values.
     """
     cdef _ListFunction function = _ListFunction()
     *flags, kind = options

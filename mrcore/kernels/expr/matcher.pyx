@@ -54,7 +54,7 @@ cdef size_t QUEUE_BYTES_MAX = 1 << 20  # queued pieces are processed once they a
 cdef size_t CACHE_BYTES = 2 << 20  # cache limit per matcher
 cdef size_t ALL_CACHES_BYTES = 8 << 20  # limit on all caches in the process
 cdef size_t UNCHECKED_BYTES_MAX = BATCH_MEMORY_DEFAULT
-# break-even point: one cache miss costs about as much as this many hits save over backtracking.
+# The break-even point: one cache miss costs about as much as this many hits save over backtracking.
 cdef size_t LOOKUPS_PER_MISS = 32
 cdef size_t all_cached = 0  # the current size of all caches in the process, in bytes
 
@@ -74,7 +74,10 @@ cdef struct Query:  # the search state of a shape that is not cached yet
 
 
 cdef int32_t classify(void *state, uint32_t point) noexcept:
-    """Returns a code point's symbol and flags to C, or stores the exception in the matcher and returns -1."""
+    """Returns a code point's symbol and flags. Characters that the pattern does not distinguish share a symbol.
+
+    Called from C. On an exception, stores it in the matcher and returns -1.
+    """
     try:
         symbol, flags = (<Matcher>state).search.classify(point)
         (<uint64_t *>(<Matcher>state).symbol_sets.address)[<uint16_t>symbol] = (<Matcher>state).search.sets_of(symbol)
@@ -100,7 +103,7 @@ cdef inline const uint8_t *shape_of(const Entry *entry) noexcept:
 
 
 cdef inline size_t entry_size(size_t size) noexcept:
-    """Returns the size of a cache entry whose shape has ``size`` bytes, padded to a multiple of 4."""
+    """Returns the size of a cache entry whose key has ``size`` bytes, padded to a multiple of 4."""
     return sizeof(Entry) + (size + 3) // 4 * 4
 
 
@@ -210,7 +213,10 @@ cdef class Matcher:
         return self.finish()
 
     cdef int check_miss_rate(self) except -1:
-        """Switches to the backtracker if the cache misses too often. No pieces may be queued when this is called."""
+        """Switches to the backtracking regex engine if the cache of match results misses too often.
+
+        No substrings may be queued for matching when this is called.
+        """
         if self.backtracks or self.is_literal or self.misses < self.misses_max:
             return 0
         if self.lookups <= LOOKUPS_PER_MISS * self.misses:
@@ -325,7 +331,10 @@ cdef class Matcher:
         return 0
 
     cdef size_t entry_of(self, const uint8_t *shape, size_t size) except 0:
-        """Returns the offset of a shape's cache entry. On a miss, adds an entry for :meth:`resolve` to complete."""
+        """Returns the offset of a shape's cache entry. On a miss, adds an entry for :meth:`resolve` to complete.
+
+        A shape is a substring with each character replaced by its class in the pattern, so equal shapes match alike.
+        """
         cdef uint32_t hash = hash_of(shape, size)
         cdef uint32_t *table = <uint32_t *>self.table.bytes
         cdef size_t slot = hash & (self.slots - 1), offset
@@ -414,7 +423,10 @@ cdef class Matcher:
         return 0
 
     cdef int resolve(self) except -1:
-        """Searches all uncached shapes with RE2 or ``re``, and stores their matches in the cache."""
+        """Searches all uncached shapes with RE2 or ``re``, and stores their matches in the cache.
+
+        A shape is a substring with each character replaced by its class in the pattern, so equal shapes match alike.
+        """
         cdef Query *queries = <Query *>self.pending.bytes
         cdef size_t count = self.pending.used // sizeof(Query)
         cdef size_t index, _index

@@ -66,7 +66,7 @@ cdef class _Math(Function):
 def bind(name, types, options):
     """Returns the :class:`Function` for the operation ``math.NAME``."""
     cdef _Math function = _Math()
-    # They differ only in the notes shown to the user.
+    # "in_range" uses the kernel of "narrow": they differ only in the notes shown to the user.
     cdef int number = NAMES.index("narrow" if name == "in_range" else name)
     function.operation = <mr_math_operation>number
     function.is_cached = name in ("exp", "log", "log10", "log1p", "pow")

@@ -50,7 +50,7 @@ WHITESPACE = (  # the property White_Space of Unicode
 def change_letters(name, str text not None):
     """Changes the case of ``text`` or reverses it, independently of Python's Unicode version.
 
-    ``name`` is one of the first four :data:`NAMES`.
+    ``name`` is ``to_lowercase``, ``to_uppercase``, ``to_titlecase`` or ``reverse``.
     """
     cdef int number = NAMES.index(name, 0, MR_STR_REVERSE + 1)
     cdef bytes encoded = text.encode(errors="surrogatepass")
