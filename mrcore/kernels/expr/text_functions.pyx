@@ -91,7 +91,10 @@ cdef class Tokens(Function):
         return 0
 
     cdef mr_status expand(self, int stage, mr_string *text) noexcept nogil:
-        """Runs one stage on ``text``, and points ``text`` at the output. Retries with a larger buffer if needed."""
+        """Runs one stage (tokenizer, stop word filter or n-grams) on ``text``, and points ``text`` at the output.
+
+        Retries with a larger buffer if needed.
+        """
         cdef size_t consumed = 0
         cdef size_t written = 0
         cdef size_t want = 0

@@ -161,7 +161,12 @@ cdef class JsonReader(TextReader):
         _c.mr_json_begin(&self.json, at)
 
     def read(self, size_t size, size_t stop, bint final):
-        """Parses the next batch and returns its row count, like :meth:`mrcore.kernels.formats.csv.CsvReader.read`."""
+        """Parses the next batch of lines from the first ``size`` bytes into the columns, and returns the row count.
+
+        Args:
+            stop: only lines that begin before this offset are read.
+            final: whether no more data follows, so that the last line is complete.
+        """
         cdef const uint8_t *text = &self.data[0] if self.data.shape[0] else NULL
         cdef _c.mr_status status
         self.check(size)

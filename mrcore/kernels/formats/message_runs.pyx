@@ -67,9 +67,10 @@ def split_lines(bytes text not None):
 
 
 def object_tails(lines, tuple hidden not None):
-    """Returns each JSON object with a comma for its opening brace, so it can be appended to other members.
+    """Returns each JSON object with its opening brace replaced by a comma, so it can be appended to other members.
 
-    Top-level members whose key is in ``hidden`` are overwritten with spaces. These keys include their quotes.
+    For example, ``{"a":1}`` becomes ``,"a":1}``. Top-level members whose key is in ``hidden`` are overwritten with
+    spaces. These keys include their quotes.
     """
     cdef list tails = []
     cdef bytes line, key
