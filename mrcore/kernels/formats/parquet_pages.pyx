@@ -243,7 +243,7 @@ cdef class ColumnCursor:
         self.lends_strings = False
 
     cpdef Py_ssize_t available(self, size_t at) except -1:
-        """Returns the maximum size of the next window, given that the batch already has ``at`` rows.
+        """Returns how many rows :meth:`advance` may take next, given that the batch already has ``at`` rows.
 
         Returns 0 at the end of the chunk, or if the batch must end because its strings point into an exhausted page.
         """
@@ -283,7 +283,10 @@ cdef class ColumnCursor:
         return 0
 
     cdef int codes(self, const uint32_t **codes, const mr_dictionary **dictionary) except -1:
-        """Outputs the window's dictionary codes and dictionary. Returns 0 if it has none; use :meth:`peek` then."""
+        """Points ``codes`` at the dictionary codes of the current rows, and ``dictionary`` at their dictionary.
+
+        Returns 0 if the rows have no codes. The caller then reads their values with :meth:`peek`.
+        """
         if not self.window_rows or self.header.encoding != _c.MR_PARQUET_RLE_DICTIONARY:
             return 0
         if not self.is_decoded:
@@ -317,7 +320,11 @@ cdef class ColumnCursor:
         return 0
 
     def read(self, Columns columns not None, uint32_t column, size_t at=0, selection=None):
-        """Calls ``append`` from Python. ``selection`` is a list of row indexes, or None for the whole window."""
+        """Decodes rows of the cursor's current window into a column of ``columns``, starting at row ``at``.
+
+        ``selection`` lists ascending row indexes in the window, or is None for all its rows. This is the Python entry
+        point to ``append``.
+        """
         cdef uint16_t indices[_c.MR_BATCH]
         cdef size_t count = 0
         if column >= columns.count:

@@ -128,7 +128,8 @@ cdef class Scan:
                 if cursor is not None and self.fetched[index] is True:
                     cursor.append(&into[index], filled, NULL if count == window else self.selection, count)
             filled += count
-            # Filling the rest would take ever smaller windows.
+            # With a filter, stop once the batch is half full: each further step could read only as many rows as still
+            # fit.
             if filled > self.batch_rows // 2 and self.filter is not None:
                 break
         for index in range(self.columns.count):

@@ -97,7 +97,8 @@ cdef class Condition:
                            size_t count) except -1:
         """Removes the rows that fail this condition from ``selection``, and returns the number that remain.
 
-        The arguments are as in :meth:`Filter.narrow`.
+        ``selection`` holds ``count`` indexes into the cursors' current window of ``rows`` rows. ``rows_left`` is the
+        number of rows from the start of that window to the end of the scan.
         """
         cdef const uint16_t *input_rows = NULL if count == rows else selection
         cdef const mr_dictionary *dictionary = NULL
@@ -169,7 +170,7 @@ cdef class Condition:
         return self.truths
 
     cdef const uint64_t *test_top(self, const mr_column *columns, size_t rows) except NULL:
-        """Returns an array with 1 for each row within the top-k bound, and 0 for the others.
+        """Returns an array with 1 for each row that may still be in the top k of a sort, and 0 for the others.
 
         All rows pass if their sort keys cannot be computed as one batch.
         """
