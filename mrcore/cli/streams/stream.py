@@ -229,5 +229,11 @@ def run_replay(arguments: argparse.Namespace, closed: set[int]) -> int:
                 print_file(os.path.join(os.fsencode(directory), b"%d" % end_index, output.name.encode()), 1)
             end_index += len(sink.output.ends)
             total += rows
-    write_note(f"mrcore: epoch {arguments.epoch}: {counted(total, 'row')}, identical to the published output")
+    # The journal has the size and checksum of each published file.
+    published = next(record.outputs for record in stored.epochs if record.epoch == arguments.epoch)
+    if replayed == published:
+        comparison = "identical to the published output"
+    else:
+        comparison = "different from the published output: check whether the input was edited after it was read"
+    write_note(f"mrcore: epoch {arguments.epoch}: {counted(total, 'row')}, {comparison}")
     return 0

@@ -35,7 +35,7 @@ def replay_epoch(stream: StoredStream, epoch: int, folder: bytes, memory: int) -
         memory: the memory budget in bytes.
 
     Returns:
-        The recomputed files. They are not compared with those in the journal.
+        The recomputed files. The caller compares them with those in the journal.
 
     Raises:
         UsageError: the epoch is not after the last checkpoint, or the stream's program is not native.

@@ -165,6 +165,25 @@ def test_inspect_shows_epochs_and_replay_makes_their_rows_again(folder, stream):
     assert folder.run("stream", "replay", "state", "1").failed(3, "lost: ", "in.csv, byte 0: ")
 
 
+def test_replay_reports_rows_that_differ_from_the_published_ones(folder):
+    # The edit lies far from both ends of the file, so the file is still recognized.
+    padding = b"ann\n" * 5000
+    folder.write("in.csv", b"user\n" + padding + b"bob\n" + padding)
+    rows = mr.read_csv(folder.folder / "in.csv", follow=True).filter(mr.col("user") != "ann")
+    handle = mr.submit([rows.write_csv(folder.folder / "out", run=False)], state=folder.folder / "state", snapshot="1h")
+    try:
+        wait(lambda: list(folder.folder.glob("out/epoch-*")))
+        assert b"identical" in folder.run("stream", "replay", "state", "1").err
+        with open(folder.folder / "in.csv", "r+b") as file:
+            file.seek(len(b"user\n" + padding))
+            file.write(b"eve")
+        replay = folder.run("stream", "replay", "state", "1")
+    finally:
+        handle.stop()
+    assert b"eve" in replay.out
+    assert b"different from the published output" in replay.err
+
+
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(
     ("words", "status", "text"),

@@ -130,6 +130,7 @@ def test_replay_prints_the_rows_of_each_sink_once(folder):
     published = [path.read_text() for place in places[::2] for path in sorted(place.glob(f"{epoch.name}/*"))]
     assert len(published) >= 2 and said(done) == "".join(published)
     assert f"mrcore: sink 2 ({places[2]}): 2 rows\n" in done.err.decode()
+    assert b"identical" in done.err
 
 
 def test_drop_state_empties_the_operator_that_it_names(folder):

@@ -116,7 +116,7 @@ def test_one_worker_can_replay_an_epoch_of_several_workers(tmp_path, ends):
     for record in [record for record in stored.epochs if record.outputs][:3]:
         folder = tmp_path / f"again{record.epoch}"
         folder.mkdir()
-        replay_epoch(stored, record.epoch, os.fsencode(folder), 1 << 28)
+        assert replay_epoch(stored, record.epoch, os.fsencode(folder), 1 << 28) == record.outputs
         for output in record.outputs:
             assert (folder / "0" / output.name).read_bytes() == (tmp_path / "out" / output.name).read_bytes()
     assert max(len(record.outputs) for record in stored.epochs) == 2
