@@ -14,7 +14,7 @@ from mrcore.storage.job_history.history_files import is_locked
 from tests.service.running_service import wait_for
 from tests.service.test_streams import post, seen
 
-FAST = "from mrcore.service import stream_restarts as r\nr.DELAY_S = r.LOOK_S = 0.02\nr.HEALTHY_S = r.PROGRESS_S = 1e6"
+FAST = "from mrcore.service import stream_restarts as r\nr.DELAY_S = r.POLL_S = 0.02\nr.HEALTHY_S = r.PROGRESS_S = 1e6"
 FLAKY = b"""
 import os
 import mrcore as mr

@@ -291,7 +291,7 @@ cdef class Distributor:
         """Returns the partition of ``key``, and a block that contains only its encoded ``record``."""
         cdef _c.mr_splitter search_key = _c.mr_splitter(key, len(key), 0, 0)
         cdef uint64_t prefix
-        if self.native.splitters.keys == NULL:  # hash ranges: must match add_prefixed() in mr_distribute.c
+        if self.native.splitters.keys == NULL:  # hash ranges: must match add_with_hash_prefix() in mr_distribute.c
             prefix = _c.mr_hash_xxh3(key, len(key), 0) >> 32
             key_range = prefix * (self.native.splitters.count + 1) >> 32
             record = with_prefix(record, len(key), int(prefix).to_bytes(4, "big"))
