@@ -26,7 +26,7 @@
 #include "base/mr_status.h"
 #include "text/mr_tokenize.h"
 
-#define MR_HYPERLOGLOG_PRECISION_MIN 4
+#define MR_HYPERLOGLOG_PRECISION_MIN 4  /* log2 of the smallest number of registers */
 #define MR_HYPERLOGLOG_PRECISION_MAX 18 /* 256 KiB: registers stay in the L2 cache */
 #define MR_HYPERLOGLOG_RANKS 62         /* distinct register values (0..q + 1) at the lowest precision */
 

@@ -11,7 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define MR_SELECT_BITS 16
+#define MR_SELECT_BITS 16 /* the bits by which one histogram pass narrows the range */
 
 typedef struct {
     uint64_t *words;

@@ -10,7 +10,7 @@
 
 #include "base/mr_column.h"
 
-#define MR_DOCUMENT_SLACK 128
+#define MR_DOCUMENT_SLACK 128  /* the bytes past the end of a buffer that a kernel may access */
 #define MR_DOCUMENT_FIELDS 32  /* maximum number of selected fields: one bit each in a uint32_t */
 #define MR_DOCUMENT_DEPTH 1000 /* maximum nesting of objects and arrays */
 

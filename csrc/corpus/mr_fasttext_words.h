@@ -11,6 +11,7 @@
 #endif
 
 enum { LOSS_HIERARCHICAL = 1, LOSS_NEGATIVE_SAMPLING = 2, LOSS_SOFTMAX = 3, LOSS_ONE_VS_ALL = 4 };
+/* The maximum words in a model's n-grams, and the size of a padded word in 64-bit units. */
 enum { WORD_NGRAM_MAX = 16, KEY_WORDS = MR_FASTTEXT_SLACK / 8 };
 
 /* A cache entry: one word's contribution to an embedding, which is the sum of `rows` matrix rows. */

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-enum { LENGTH_DIGITS_MAX = 18 };
+enum { LENGTH_DIGITS_MAX = 18 }; /* the maximum digits in a Content-Length */
 
 static int is_blank(uint8_t byte)
 {

@@ -7,7 +7,7 @@
 
 #define LIMB_UNIT ((mr_wide)1 << MR_LIMB_BITS)
 #define TOP_LIMB 4
-#define COUNT_MAX ((uint64_t)1 << 37)
+#define COUNT_MAX ((uint64_t)1 << 37) /* the maximum values in a mean of wide decimals */
 #define KEY_SIGN ((mr_wide_magnitude)1 << 127)
 
 /* ---- text */

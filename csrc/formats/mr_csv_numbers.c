@@ -8,7 +8,7 @@
 #include <immintrin.h>
 
 #define INLINE MR_TARGET_AVX2 static inline __attribute__((always_inline))
-#define LANES 4
+#define LANES 4           /* the rows parsed at a time, one per 64-bit vector lane */
 #define POINT ('.' ^ '0') /* the decimal point after the XOR that maps digits to 0..9 */
 
 /* A vector of int64. A comparison yields -1 in the lanes where it is true, and 0 elsewhere. */

@@ -62,6 +62,8 @@ const uint64_t *mr_grouping_states(const mr_grouping_table *table, uint64_t grou
     return table->merged;
 }
 
+/* Copies key column `k` of groups [first, first + count) into `column`. Strings point into the table.
+ * The caller numbers groups from 0, whereas the table numbers them from 1. */
 void mr_grouping_column(const mr_grouping_table *table, uint32_t k, uint64_t first, size_t count, mr_column *column)
 {
     mr_type type = table->key_column[k].type;

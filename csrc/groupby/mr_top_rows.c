@@ -105,7 +105,7 @@ static inline int is_displaced(const mr_top_bounds *bounds, size_t group, const 
 void mr_top_rows_prune(const mr_top_bounds *bounds, const mr_flat_layout *layout, uint32_t *owners, size_t *owner_count,
                        mr_buckets_buffer *buffer)
 {
-    enum { AHEAD = 16 };
+    enum { AHEAD = 16 }; /* how many rows ahead a group's heap is prefetched */
     uint8_t *data = buffer->data;
     mr_buckets_start *starts = (mr_buckets_start *)(void *)(data + buffer->room) - 1; /* this array grows downwards */
     const size_t count = buffer->count, old_owner_count = *owner_count, header_size = (layout->first_count + 1) / 2,

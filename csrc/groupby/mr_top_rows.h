@@ -16,7 +16,7 @@
 #include "shuffle/mr_flat.h"
 
 #define MR_TOP_ROWS_NO_GROUP 0xFFFFFFFFu
-#define MR_TOP_ROWS_RANK_BYTES 16
+#define MR_TOP_ROWS_RANK_BYTES 16 /* the leading bytes of a sort key that form a row's rank */
 
 typedef struct {
     void *heaps;          /* `limit` ranks for each group */

@@ -306,6 +306,8 @@ static size_t next_line(const mr_line_order *order, const uint8_t *text, size_t 
 mr_status mr_distribute_lines(mr_distributor *distributor, const mr_line_feed *feed, const uint8_t *text, size_t len,
                               int final, size_t *consumed)
 {
+    /* A batch ends once its records fill BATCH_BYTES. Lines of up to SHORT_LINE bytes share a precomputed bound on
+     * their key size. The destination in a bucket is prefetched AHEAD records in advance. */
     enum { BATCH_BYTES = 16 << 10, SHORT_LINE = 1 << 10, AHEAD = 4 };
     const mr_line_order *order = feed->format.order;
     const size_t short_key_max = mr_line_key_bound(order, SHORT_LINE);

@@ -255,7 +255,7 @@ static uint8_t *put_human(const mr_key_field *field, span text, uint8_t *out)
 
 /* -g */
 
-#define GENERAL_BYTES_MAX 11
+#define GENERAL_BYTES_MAX 11 /* the maximum size of a number's normalized key under -g */
 /* More digits than any midpoint between two long doubles has, even with a 113-bit mantissa. */
 #define DIGITS_MAX 11600
 

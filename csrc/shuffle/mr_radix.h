@@ -64,7 +64,7 @@ typedef struct {
     int begun;
 } mr_radix_cursor;
 
-#define MR_RADIX_RANGES_MAX 4096
+#define MR_RADIX_RANGES_MAX 4096 /* the maximum key ranges for each hash partition */
 
 /* Fills first_range from splitters. All buckets must be empty. */
 void mr_radix_index(mr_radix *radix);

@@ -17,7 +17,7 @@
 
 #include "base/mr_key.h"
 
-#define MR_SORT_DEPTH_MAX (16 * MR_WORD_BYTES)
+#define MR_SORT_DEPTH_MAX (16 * MR_WORD_BYTES) /* keys with a longer common prefix are merge-sorted */
 
 /* Sorts entries[0, n) by key, with n < 2^32. `scratch` must hold n entries. Each entry's `word` must hold the first
  * bytes of its key (mr_key.h). */

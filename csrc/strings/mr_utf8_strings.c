@@ -15,7 +15,7 @@
 
 static int is_ascii(const uint8_t *text, size_t size)
 {
-    enum { BLOCK = 512 };
+    enum { BLOCK = 512 }; /* the bytes scanned between checks for an early exit */
     uint8_t bits = 0;
     for (; size >= BLOCK && bits < 0x80; text += BLOCK, size -= BLOCK)
         for (size_t i = 0; i < BLOCK; i++)

@@ -10,7 +10,7 @@
 
 #include "base/mr_status.h"
 
-#define MR_SCALE_MAX 18
+#define MR_SCALE_MAX 18 /* the maximum decimal places; 10^18 is the largest power of ten in an int64 */
 
 extern const uint64_t mr_decimal_units[MR_SCALE_MAX + 1]; /* 10^scale */
 

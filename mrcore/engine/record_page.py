@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
     Record = tuple[bytes, int]
 
-RECORD_PAGE_BYTES = 8192
+RECORD_PAGE_BYTES = 8192  # the size of the page, including the path of the input file
 
 _PAGE = struct.Struct("=QQI")
 _OFFSET = 8

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
-LOG_BYTES_MAX = 64 << 20
+LOG_BYTES_MAX = 64 << 20  # output beyond this log size is dropped, so that it cannot fill the disk
 LOG_FREE_BYTES_MIN = 256 << 10
 """A log is not written if its file system has less free space than this, so a printing subprocess never hits ENOSPC."""
 

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from mrcore.executors.task_log import TaskLog
     from mrcore.wire.cluster_fields import Spans
 
-_RECEIVE_BYTES = 1 << 18
+_RECEIVE_BYTES = 1 << 18  # the maximum bytes read from the socket at a time
 # The interval at which the interrupt is repeated until a cancelled attempt stops.
 _INTERRUPT_AGAIN_S = 0.05
 

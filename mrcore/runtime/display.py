@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.progress.meter import Progress
     from mrcore.runtime.progress.notebook_bar import NotebookBar
 
-INTERVAL_S = 0.1
+INTERVAL_S = 0.1  # how long the display waits for a message before it refreshes
 # How long to wait for the operating system thread to disappear after join().
 _EXIT_MS = 50
 STATUS_MAX = 40  # characters of a function's status that are shown

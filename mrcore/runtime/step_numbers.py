@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.workdir import WorkDir
 
 _REUSABLE_STEPS_MAX = 100  # steps whose index k within their stage is at least this are never reused
-_DIGITS_MAX = 6
+_DIGITS_MAX = 6  # the maximum digits read from a stage's steps-N file
 
 
 class StepNumbers:

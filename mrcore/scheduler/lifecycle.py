@@ -166,8 +166,9 @@ def _begin_stage(core: Core, stage: Stage) -> None:
 def _mark_unneeded_outputs(jobs: list[Job]) -> None:
     """After recovery, keeps tasks from rerunning if their outputs are lost but no longer needed (``VANISHED``).
 
-    Stages are visited in reverse order, readers before their sources. A stage that reads an ended job needs no rerun
-    either: it was complete when that job ended, or else its own job would have failed.
+    This applies to a stage whose readers are all done, so readers are visited before their sources. It also applies to
+    a stage whose input came from an upstream job that has ended (``stage.gone``). Such a stage must have completed
+    earlier, because losing the input of an incomplete stage fails the downstream job.
     """
     done: set[Stage] = set()
     for stage in [stage for job in reversed(jobs) for stage in reversed(job.stages)]:

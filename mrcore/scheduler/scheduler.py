@@ -62,7 +62,7 @@ if TYPE_CHECKING:
 
 COUNTERS_MAX = 10_000
 """The maximum number of distinct counters in a stage. Each counter takes an array with one entry per task."""
-COUNTERS_GUARANTEED = 100
+COUNTERS_GUARANTEED = 100  # the distinct counters that a stage may have regardless of its number of tasks
 COLUMNS_MAX = 1 << 27
 """Limits the counter arrays of a very large stage to 1 GiB.
 

@@ -4,10 +4,10 @@ import msgspec
 
 _S = 1_000_000_000
 TASKS_MAX = 1 << 24  # per stage
-STAGES_MAX = 1000
+STAGES_MAX = 1000  # per job
 ATTEMPTS_MAX = (1 << 16) - 1  # failures charged to one task; the ledger stores the count in 16 bits
-REPLICAS_MAX = 3
-VERIFY_TASKS_MAX = 5
+REPLICAS_MAX = 3  # the maximum workers that store each output
+VERIFY_TASKS_MAX = 5  # the maximum additional workers that run a task to verify its result
 NO_BUILD = "none"
 """A build that no worker has. Requiring it pauses a job and keeps its committed work."""
 _INT64_MAX = (1 << 63) - 1  # limit for all other numbers, since the journal cannot store larger ones

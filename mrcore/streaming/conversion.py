@@ -343,10 +343,12 @@ def _fixed(windows: FixedWindows) -> Iterator[OldRow]:
 
 
 def _watermark_of(place: Place, layout: Layout, grace: int) -> int:
-    """Returns the lowest watermark at which a row would be as late as those stored under ``place``.
+    """Reconstructs the lowest watermark at which the rows in the state bucket ``place`` could have arrived.
 
-    A place is a pane (a slice of event time) together with the first of its windows that still accept the row, and the
-    first for which it is on time. This inverts :func:`mrcore.windowing.panes.place_of`.
+    The rows belong to one slice of event time, ``place.pane``, which several windows may cover. When they arrived, the
+    watermark had passed every such window that ends before ``place.timely``. For windows that end before
+    ``place.kept``, it had also passed the allowed lateness, ``grace``. This inverts
+    :func:`mrcore.windowing.panes.place_of`.
     """
     end = layout.first_end(place.pane)
     watermark = TIME_MIN

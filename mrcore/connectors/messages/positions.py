@@ -58,8 +58,9 @@ def with_inputs(records: Sequence[Record], inputs: Sequence[str]) -> list[Record
 def lost_partitions(records: Sequence[Record], listed: Mapping[str, SourcePartition]) -> dict[int, PartitionCut]:
     """Returns, by partition number, the last journal entry of each partition whose epochs cannot be replayed.
 
-    This happens if its log was truncated or recreated. A replay skips expired messages by itself, unless an earlier
-    release journaled failed rows only by their numbers.
+    This happens if the partition's log was truncated or recreated. Expired messages are normally harmless, because a
+    replay skips them. The exception is an epoch with failed rows that an older release journaled by row index rather
+    than by offset: missing messages would shift the indexes, so that epoch needs all its messages.
 
     Args:
         listed: the partitions of one source, by their names in the journal.

@@ -70,7 +70,10 @@ class RingMembership:
         self._invited_at: dict[str, int] = {}  # when each worker was last invited
 
     def plan_invitations(self, workers: Mapping[str, Contact], now_ns: int, now_ms: int) -> list[Invitation]:
-        """Returns the invitations to send now, so that the ring has one member per host.
+        """Returns requests for workers to create, join or leave the hash ring, so that it has one member per host.
+
+        The ring is a distributed hash table that records where outputs are stored. Each request is an ``Invitation``
+        with a worker's name and a ring id; the id 0 asks the worker to leave.
 
         Args:
             workers: the live workers that can be dialled, by name.

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
     from fractions import Fraction
 
-QUANTILE_DIGITS = 18
+QUANTILE_DIGITS = 18  # the decimal places to which a requested quantile is rounded
 _MASK = (1 << 64) - 1
 
 

@@ -150,6 +150,10 @@ def _pack_other_keys(pack: row_conversions.PackOtherKeys) -> Step:
 
 
 def _restore_other_keys(restore: row_conversions.RestoreOtherKeys) -> Step:
+    """Returns a map step that restores each row's JSON fields that are not in the schema.
+
+    An earlier step packed these fields into one text column, to carry them through column-based steps.
+    """
     from mrcore.engine.functions.other_keys import RestoredKeys
 
     return "map", RestoredKeys(restore.columns)

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
 KEY = f"{HIDDEN}key"
 _FIRST = f"{KEY} first"
-_SIZE_BYTES = 4
+_SIZE_BYTES = 4  # the width of the pickle's length, which ends each entry
 _STRING = encode_key([""])
 
 

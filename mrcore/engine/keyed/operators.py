@@ -43,7 +43,7 @@ SHARES = 16  # an operator's memory budget is divided into this many shares
 # Shares for the sort buffer.
 BUFFER_SHARES = 3
 JOIN_BUFFER_SHARES = 5  # an interval join buffers rows for longer, but needs no Python objects or timers
-TIMER_SHARES = 1
+TIMER_SHARES = 1  # for the queue of timers
 CACHE_SHARES = 2  # for the cache of keyed state as Python objects
 
 

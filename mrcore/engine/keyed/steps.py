@@ -111,8 +111,8 @@ class Process(KeyedStep, frozen=True, tag="process"):
     def describe_state(self) -> dict[str, str]:
         """Returns the properties that an upgraded program must match to take over this step's state.
 
-        The input columns are omitted and may change, because only the rows that still wait for the watermark are
-        stored.
+        The input columns are omitted, so an upgrade may change them: the long-lived state does not depend on them.
+        Input rows are only buffered until the watermark passes them.
         """
         properties = super().describe_state()
         del properties["the columns of its rows"]

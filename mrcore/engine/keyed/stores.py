@@ -39,7 +39,7 @@ GROWTH = 2
 BLOCK_BYTES = 4 << 10
 """The minimum block size. A lookup reads one block. A huge run gets larger blocks, so that its index fits in memory."""
 
-INDEX_ENTRY_BYTES = 16
+INDEX_ENTRY_BYTES = 16  # the memory that a run's index needs for each block
 INDEX_SHARE = 64  # a run's index and its Bloom filter may each use the store's memory divided by this
 FILTER_BYTES_PER_KEY = 2  # gives a false positive rate of 1 in 400
 WRITTEN_BYTES = 256 << 10  # bytes written per step of a spill

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.parts import Part
 
-SHOWN_BYTES = 60
+SHOWN_BYTES = 60  # the maximum bytes of a value quoted in an error message
 
 
 def not_utf8(column: str, value: bytes) -> BadRecordError:

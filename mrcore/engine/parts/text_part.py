@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from mrcore.formats.text.text_encoder import TextEncoder
     from mrcore.kernels.values.columns import Columns, LineWriter
 
-READ_BYTES = 1 << 20
+READ_BYTES = 1 << 20  # the maximum bytes of text read from a file at a time
 
 
 class TextPart(Part):

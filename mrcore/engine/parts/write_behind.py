@@ -7,7 +7,7 @@ import queue
 import threading
 from collections.abc import Callable, Iterator
 
-_PIECE_BYTES = 256 << 10
+_PIECE_BYTES = 256 << 10  # the maximum size of a piece of text queued for the writer thread
 _PIECES_MAX = 4  # queued pieces at which the caller blocks
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-BUFFER_BYTES = 256 << 10
+BUFFER_BYTES = 256 << 10  # the initial size of the buffer for lines read from a pipe
 
 
 class LineTooLong(Exception):

@@ -25,8 +25,8 @@ if TYPE_CHECKING:
 REPORTER = b"reporter:"
 KEPT_BYTES = 1 << 20
 """The bytes kept from the start of a program's log. Its tail is kept too."""
-_TAIL_BYTES = 2 << 10
-_TAIL_LINES = 20
+_TAIL_BYTES = 2 << 10  # the bytes from the end of the log that are kept in memory
+_TAIL_LINES = 20  # the maximum lines shown from the end of the log
 _STATUS_INTERVAL_S = 0.1  # each status is a message to the driver
 _GROUP_CHARS_MAX = 128  # Hadoop truncates names to these lengths
 _NAME_CHARS_MAX = 64

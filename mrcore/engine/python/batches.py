@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from mrcore.kernels.python.chain import Chain
 
-BATCH_RECORDS = 1 << 16
+BATCH_RECORDS = 1 << 16  # the maximum records whose offsets are computed at a time
 NO_RECORD = -1  # the value in the shared slot for the current record's offset while no record is being processed
 
 

@@ -24,7 +24,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-_BATCH_BYTES = 100_000
+_BATCH_BYTES = 100_000  # the approximate bytes of lines read at a time
 
 Types = tuple[str | None, ...]
 

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Library
 
 WARNING = "mrcore: warning: "
-LIBRARIES_MAX = 200
+LIBRARIES_MAX = 200  # the maximum imported libraries that are listed; further libraries are omitted
 LIBRARIES_FILE = "imported-libraries.json"
 """The file that lists the submitter's libraries, next to the job's file in a bundle for the service."""
 

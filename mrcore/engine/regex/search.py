@@ -319,7 +319,10 @@ class Search:
         return arrow_regex.mark_matches(self.symbol_pattern(for_re=False), data, bounds, MARK)
 
     def by_re(self, text: str, start: int) -> list[int] | None:
-        """Searches a symbol string with ``re``, from the byte offset ``start``.
+        """Finds the pattern's first match with Python's ``re``, from the byte offset ``start``.
+
+        The caller has already translated ``text``: characters that the pattern treats alike are all replaced by one
+        representative character, called a symbol. The pattern is rewritten to match these symbols.
 
         Returns:
             The start and end byte offsets of each group in the first match (-1 for a group that did not participate),

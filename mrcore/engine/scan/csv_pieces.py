@@ -14,7 +14,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-SHOWN_BYTES = 200
+SHOWN_BYTES = 200  # the maximum bytes of a row quoted in an error message
 
 
 class CsvPieces:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import RowSource, Span
 
-UNKNOWN_SIZE = 1 << 62
+UNKNOWN_SIZE = 1 << 62  # a placeholder for the decompressed size until the end of the text is reached
 # Larger than a reader's first read, so that the reader knows whether that read covers the whole text.
 HEAD_BYTES = (1 << 20) + 1
 _STEP_BYTES = 256 << 10  # most libraries return a new object for each call, which at this size stays in the L2 cache

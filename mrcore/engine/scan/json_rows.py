@@ -31,9 +31,9 @@ if TYPE_CHECKING:
 LF = b"\n"
 MARKS_SHARE = 4  # the structural index of a line (its marks) may use a quarter of the memory
 OBJECTS_SHARE = 20  # the smaller share if values become Python objects, which take up to 50 bytes per 4-byte mark
-SHOWN_BYTES = 60
-_READ_BYTES = 1 << 20
-_DEPTH_MAX = 200
+SHOWN_BYTES = 60  # limits the length of a value quoted in an error message
+_READ_BYTES = 1 << 20  # the bytes read at a time when a file is reread to describe an error
+_DEPTH_MAX = 200  # the maximum nesting of objects and arrays
 _STRING = rb'"(?>[^"\\]++|\\.)*+"'
 
 _FAULTS = {

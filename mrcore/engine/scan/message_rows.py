@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     Faults = dict[int, str]
     """The reason why each malformed message is rejected, by message index. An empty reason marks a tombstone."""
 
-SHOWN_BYTES = 80
+SHOWN_BYTES = 80  # the maximum bytes of a bad message quoted in an error or a warning
 TOMBSTONES = Kind("tombstones_skipped", "messages without a value (tombstones) are skipped")
 UNSEEN_KEYS = Kind("", "columns that the first messages lack are null", "check their names and case in schema=")
 # The number of messages whose JSON keys are compared with the declared columns.

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
     from mrcore.formats.codecs.decompression import ReadInto
 
-WINDOW = 1 << 20
+WINDOW = 1 << 20  # the bytes of a file read at a time
 # The bytes read at a time while searching for the end of a record. The step doubles up to the maximum.
 _STEP_LEAST = 64 << 10
 _STEP_MAX = 8 << 20

@@ -20,7 +20,7 @@ PIECE_BYTES = 256 << 10
 """The bytes per read. It is fixed, so that the lines found before corrupt data do not depend on the budget."""
 
 BLOCK_MAX = 4 * MIB  # the maximum bytes searched at a time, which amortize Python's overhead and RE2's compilation
-BLOCK_MIN = 64 << 10
+BLOCK_MIN = 64 << 10  # the bytes searched at a time under the smallest memory budget
 # The bounds on each thread's read-ahead from an object store.
 READ_AHEAD_MIN = MIB
 READ_AHEAD_MAX = 32 * MIB

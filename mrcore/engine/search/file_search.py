@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from mrcore.engine.search.patterns import Matcher
     from mrcore.engine.search.sources import Source
 
-TASK_FILES_MAX = 64
+TASK_FILES_MAX = 64  # the maximum small files grouped into one task
 TASK_BYTES = MIB  # small files are added to a task until it reaches this size
 TINY_BYTES = 64 << 10  # a task of uncompressed local files with a smaller average size runs in the calling thread
 # Memory per byte of a block: its buffer, plus an entry, an offset and several copies of a header for each line.

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 COUNT_MAX = 32767  # the largest count of a repetition: RE_DUP_MAX of the GNU C library
 DEPTH_MAX = 50  # the maximum nesting of groups and repetitions, because the tree is processed recursively
-_SHOWN_BYTES = 80
+_SHOWN_BYTES = 80  # the maximum bytes of a pattern quoted in an error message
 
 _SPACE = byte_range(9, 13) | 1 << 32
 _GRAPH = byte_range(33, 126)

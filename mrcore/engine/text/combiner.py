@@ -48,7 +48,7 @@ GIANT_SHARE = 5  # a token may take a fifth of the memory, because table, buffer
 WINDOW = 8 << 20  # bytes of text per call, which takes 10-30 ms
 FIRST_WINDOW = 1 << 20  # the smaller window that is used while the table is on trial
 FIRST_TOKENS = 1 << 16  # the length of a trial: it fails if more than FIRST_RATIO of this many tokens are distinct
-FIRST_RATIO = 0.75
+FIRST_RATIO = 0.75  # the fraction of distinct tokens above which the first trial of combining fails
 # The threshold for a trial after a bypass; so few repeats mean that the text has more keys than a table holds.
 AGAIN_RATIO = 0.99
 BYPASS_RATIO = 0.5  # distinct keys per token above which text bypasses the table

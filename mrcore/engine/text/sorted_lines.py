@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 __all__ = ["first_disorder", "merge_sorted"]
 
-_BLOCK_BYTES = 256 << 10
+_BLOCK_BYTES = 256 << 10  # the maximum bytes read from a file at a time
 _INPUT_BYTES = 2 << 20  # assumed for an open input: a block, and the state of a decompressor
 _DESCRIPTORS_RESERVED = 16  # for standard streams, the output, temporary files and imports
 

@@ -138,6 +138,12 @@ class _ProgramPickler(ValuePickler):
         self._stubs = stubs
 
     def reducer_override(self, value: Any) -> Any:
+        """Returns how to pickle ``value`` without duplicating definitions that are pickled separately and shared.
+
+        A shared definition, such as a class, becomes its index in the table of definitions. A function with a shared
+        stub (a copy with the same code and globals, but no captured values) is rebuilt from that stub. A bound method
+        that must not be copied becomes an attribute lookup. The base class handles all other values.
+        """
         if (number := self._numbers.get(address_of(value))) is not None:
             return definition_at, (number,)
         if _needs_stub(value) and (stub := self._stubs.get(_stub_key(value))) is not None:

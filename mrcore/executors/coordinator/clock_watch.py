@@ -6,8 +6,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-REPEAT_WARNING_NS = 3_600_000_000_000
-CLOCK_CHECK_INTERVAL_NS = 1_000_000_000
+REPEAT_WARNING_NS = 3_600_000_000_000  # the minimum time between warnings about the same machine
+CLOCK_CHECK_INTERVAL_NS = 1_000_000_000  # the minimum time between checks for clock skew
 
 
 def offset_text(ahead_ms: int) -> str:

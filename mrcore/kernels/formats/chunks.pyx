@@ -15,7 +15,7 @@ cdef enum:
     ROWS_MAX = 1024  # MR_BATCH
     TEXT_MAX = 256 << 10  # a batch ends with the row that brings its strings to this many bytes
     ALL_TEXT_MAX = 4 << 20  # approximate limit on the buffered strings of all partitions together
-    PARTITIONS_MAX = 256
+    PARTITIONS_MAX = 256  # the maximum partitions; sizes an array on the stack
     VALUE_BYTES = 8
 
 

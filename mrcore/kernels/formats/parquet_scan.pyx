@@ -9,8 +9,8 @@ from mrcore.kernels.formats.scan_filter cimport Filter
 from mrcore.kernels.values.columns cimport Columns
 
 cdef enum:
-    BATCH = 1024
-    BYTES_MAX = 2 << 20
+    BATCH = 1024  # the maximum rows in a batch; must equal MR_BATCH
+    BYTES_MAX = 2 << 20  # the approximate size limit of a batch; see BATCH_BYTES
 assert BATCH == _c.MR_BATCH
 
 BATCH_BYTES = BYTES_MAX  # long rows are batched up to about this size, because later steps copy whole batches

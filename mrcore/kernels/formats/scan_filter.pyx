@@ -24,7 +24,7 @@ from mrcore.kernels.base.memory import BATCH_MEMORY_DEFAULT, BATCH_MEMORY_LIMIT,
 from mrcore.kernels.formats.parquet_pages import BadValueError
 
 cdef enum:
-    BATCH = 1024
+    BATCH = 1024  # the maximum rows in a batch; must equal MR_BATCH
     REORDER_WINDOWS = 16  # the conditions are reordered once per this many windows
     TRIAL_ROWS = 4096  # rows tested before the selectivity of an optional condition is checked
     PAUSE_WINDOWS = 64  # windows for which that condition is skipped if over 75% of the rows passed

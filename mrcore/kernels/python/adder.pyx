@@ -29,7 +29,7 @@ cdef enum:
 cdef enum:
     START_BITS = 12        # 64 KiB of slots
     ARENA_CHUNK = 1 << 18  # size of the first chunk, which fits any entry; later chunks double in size
-    ARENA_CHUNK_MAX = 64 << 20
+    ARENA_CHUNK_MAX = 64 << 20  # arena chunks double in size up to this limit
 
 # The number of pairs after which the table is first checked for too many distinct keys.
 cdef int64_t TRIAL_PAIRS = 1 << 16

@@ -30,7 +30,7 @@ cdef extern from "base/mr_lower.h":
     void mr_copy_folded(uint8_t *to, const uint8_t *text, size_t size, int lower)
 
 cdef enum:
-    QUEUE_RECORDS = 256
+    QUEUE_RECORDS = 256  # the maximum records queued before the mapper runs on them
     QUEUE_BYTES = 4 << 10  # stays in the L1 cache; a longer record is queued alone
     # If more than half the records of a trial fall back, the machine is paused. It is tried again later, because the
     # task may reach a file in another language. The pause doubles with each consecutive failed trial.

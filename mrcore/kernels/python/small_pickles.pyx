@@ -37,9 +37,9 @@ cdef enum:
     FRAME_BYTES_MIN = 4    # Python omits the frame around a shorter body
     ITEMS_MAX = 250        # per container; from 1,000 items on, Python would write them in batches
     MEMO_MAX = 255         # so that a memo index fits in one byte
-    MEMO_SLOTS = 512
-    DEPTH_MAX = 16
-    STACK_MAX = 1024
+    MEMO_SLOTS = 512  # the slots in the hash table of pickled objects; must be a power of two
+    DEPTH_MAX = 16  # the nesting depth at which the native pickler gives up
+    STACK_MAX = 1024  # the stack height at which the native unpickler gives up
     SLACK = 16 + 2 * DEPTH_MAX  # space for one opcode with its operand, and for closing all open containers
 
 cdef const char *PROTOCOL = b"\x80\x05"

@@ -21,7 +21,7 @@ cdef extern from "Python.h":
 
 cdef enum:
     SEEN_MAX = 32  # visited objects are searched linearly; a larger state is about as fast to pickle whole
-    DEPTH_MAX = 16
+    DEPTH_MAX = 16  # the maximum nesting of containers that is searched for shared objects
 
 cdef tuple IMMUTABLE_TYPES = (str, bytes, datetime, date, timedelta, Decimal)
 

@@ -32,7 +32,7 @@ cdef enum:
     CHUNKS_PER_BUCKET = 4     # chunks are sized to allow this many, so that partly filled chunks waste little memory
     CHUNK_MIN = 64            # chunk sizes are multiples of this many bytes
     POOL_MIN = 64 << 10       # minimum size of the pool from which all chunks are allocated
-    POOL_MAX = 1 << 30
+    POOL_MAX = 1 << 30  # the maximum bytes in the pool of chunks that hold the buckets' records
     SCRATCH_BYTES = 64 << 10  # size of the buffer for the records of a batch of lines, unless one record needs more
     BLOCK_MIN = 64 << 10      # minimum size of the buffer for an output block
     BLOCK_MAX = 256 << 10     # each block costs the writer and the reader a few Python calls

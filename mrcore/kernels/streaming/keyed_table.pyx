@@ -26,7 +26,7 @@ from mrcore.kernels.streaming.sorted_records cimport (
 
 cdef enum:
     ALIGNMENT = 8  # entries are aligned to this many bytes, which is also the unit of their offsets
-    SLOTS_MIN = 1024
+    SLOTS_MIN = 1024  # the initial slots in the hash table
     TOMBSTONE_BYTES = WORD + 1
     KEY_OVERHEAD = sizeof(Entry) + sizeof(uint32_t)  # bytes per key to track and sort a change
 

@@ -16,7 +16,7 @@ from mrcore.kernels.shuffle._c cimport mr_varint_put
 cdef enum:
     BUCKETS = 256  # buckets per pass of the radix sort
     INSERTION_SORT_MAX = 24  # up to this many entries are sorted by insertion
-    PARTS_MAX = 256
+    PARTS_MAX = 256  # the maximum parts into which a block is divided; sizes an array on the stack
 
 
 cdef int raise_corrupt_record() except -1:

@@ -29,10 +29,10 @@ from mrcore.kernels.streaming.sorted_records cimport (
 
 cdef enum:
     ALIGNMENT = 4  # entries are aligned to this many bytes, which is also the unit of their offsets
-    SLOTS_MIN = 256
+    SLOTS_MIN = 256  # the initial slots in a hash table
     SLICES = 4  # a slice may take 1/SLICES of its side's memory budget
     SLICE_BYTES_MIN = 64 << 10  # a smaller slice is not ended just because its first rows have expired
-    SLICE_BYTES_MAX = 1 << 30
+    SLICE_BYTES_MAX = 1 << 30  # the size limit of a slice, however large the memory budget is
     LOOKAHEAD = 8  # how many events ahead the hash slots are prefetched
 
 

@@ -12,7 +12,7 @@ from mrcore.kernels.text cimport _grep as _c
 
 SEQUENCES_MAX = _c.MR_SEQUENCES_MAX
 POSITIONS_MAX = _c.MR_SEQUENCE_POSITIONS
-TRIE_BYTES_MAX = (1 << 31) - 1
+TRIE_BYTES_MAX = (1 << 31) - 1  # the maximum total bytes of the literals in a trie
 
 # Bounds on the log2 size of a trie's prefilter bitmap. Within them it has at least 64 bits per literal, so that it has
 # few false positives.

@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 import time
 
-SAMPLE_INTERVAL_MIN_NS = 100_000_000
+SAMPLE_INTERVAL_MIN_NS = 100_000_000  # the minimum time between samples of resource usage
 SAMPLE_AGE_DIVISOR = 200  # the sampling interval is at least the job's age divided by this
 MEMORY_POLL_INTERVAL_NS = 1_000_000_000  # how often memory is polled between samples
 _TICKS_PER_S = os.sysconf("SC_CLK_TCK")

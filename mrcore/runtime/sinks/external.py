@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import FileId
     from mrcore.storage.intermediate.workdir import WorkDir
 
-EPOCH = 1
+EPOCH = 1  # a batch job commits all its rows as one epoch with this number
 
 
 class JobRefusals:

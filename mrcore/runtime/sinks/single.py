@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import FileId
     from mrcore.runtime.skipped import Skipped
 
-_COPY_BYTES = 4 << 20
+_COPY_BYTES = 4 << 20  # the bytes copied to the output at a time
 _STANDARD_DESCRIPTORS = {b"stdin": 0, b"stdout": 1, b"stderr": 2}
 _DESCRIPTOR = rb"/dev/(?:fd/([0-9]+)|(stdin|stdout|stderr))|/proc/(self|thread-self|[0-9]+)/fd/([0-9]+)"
 _CREATE_FLAGS = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC

@@ -33,7 +33,7 @@ VERSION = 1
 NAME = r"journal-([0-9]{1,18})-([0-9]{1,9})\.tmp"
 BYTES_MAX = 1 << 30  # the size limit of a batch: enough for millions of tasks
 PAUSE_STEP_S = 0.002  # the pause grows by this after each batch, so that a long job leaves few objects to read
-PAUSE_MAX_S = 5.0
+PAUSE_MAX_S = 5.0  # the longest pause between batches
 # Losing one of these files only causes tasks to be rerun.
 _PROGRESS = r"steps-[0-9]+|ranges-[0-9]+|cluster-[0-9]+(?:-m)?"
 _FILES = re.compile(rf"identity|cluster|tables|data-(?:table|references)(?:-of-[0-9]+)?|{_PROGRESS}")

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 TABLE_BYTES = 512 << 20  # one task builds a table, so beyond this size a shuffle on all workers is faster
 PRIVATE_BYTES = 16 << 20  # each process builds its own table if all processes together read at most this many bytes
 GROWTH = 8  # the maximum ratio of a table's size, excluding its header, to the size of its values
-HEADER_BYTES = 4096
+HEADER_BYTES = 4096  # the allowance for the header in the estimate of a table's size
 
 
 class Table(NamedTuple):

@@ -13,8 +13,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from email.message import Message
 
-BODY_BYTES_MAX = 64 << 10
-MESSAGE_MAX = 200
+BODY_BYTES_MAX = 64 << 10  # the maximum bytes of a response body that are read or decompressed
+MESSAGE_MAX = 200  # the collector's error message is truncated to this length
 
 
 class Answer(NamedTuple):

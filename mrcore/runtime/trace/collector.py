@@ -20,8 +20,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     import ssl
 
-TIMEOUT_S = 10.0
-TIMEOUT_S_MAX = 600.0
+TIMEOUT_S = 10.0  # the default timeout of a request to the collector
+TIMEOUT_S_MAX = 600.0  # the upper bound on a configured timeout
 # Headers that the environment variables cannot override.
 _OWN_HEADERS = ("connection", "content-encoding", "content-length", "content-type", "host", "transfer-encoding")
 

@@ -47,7 +47,7 @@ BATCH_TASKS = 512
 BATCH_SPANS = 2048
 DELAY_S = 5.0  # a partial batch is sent after this delay
 PAUSES_S = (1.0, 2.0, 4.0)  # the pauses between retries of a request
-RETRY_AFTER_S_MAX = 60.0
+RETRY_AFTER_S_MAX = 60.0  # the longest pause that a collector's Retry-After header can impose
 # The waits at exit: for each response, and for all requests together if the job was interrupted.
 EXIT_RESPONSE_TIMEOUT_S = 2.0
 INTERRUPTED_EXIT_TIMEOUT_S = 0.5

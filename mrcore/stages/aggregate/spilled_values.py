@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from mrcore.storage.intermediate.budget import DiskBudget
 
-BLOCK_BYTES = 256 << 10
+BLOCK_BYTES = 256 << 10  # the maximum size of a block of spilled values
 
 
 class SpilledValues:

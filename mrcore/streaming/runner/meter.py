@@ -134,10 +134,13 @@ class Meter:
     """
 
     def __init__(self, workers: int) -> None:
+        """Starts the throughput and time measurements at zero for a stream with ``workers`` workers."""
         self.watch = Stopwatch()
-        self.cut_size = 0
+        self.cut_size = 0  # the total bytes read when the last epoch ended
         self.state_sizes: dict[int, dict[str, int]] = {}
-        self._flows = dict[str, tuple[int, int]](), time.monotonic()  # Totals.flows and Totals.flows_at_s
+        # (rows in, rows out) by operator name, and the time when these counts were last updated.
+        self._flows = dict[str, tuple[int, int]](), time.monotonic()
+        # The time spent and the rows and bytes read by each worker process. A single worker uses self.watch instead.
         self._worker_totals = [Spent()] * (workers if workers > 1 else 0)
         self._totals = collections.deque([self.totals(0)], WINDOW)
         self._before_epoch = self.oldest  # the last sample before the last epoch

@@ -154,7 +154,10 @@ class StreamSources:
     # ---- cuts
 
     def check_cuts(self) -> None:
-        """Raises UsageError if the sources do not support ``cut()``."""
+        """Raises UsageError if the sources do not support ``cut()``.
+
+        ``cut()`` records how far the stream has read each source, so that a batch job can reread the same input.
+        """
         for enumerator in self._enumerators.values():
             enumerator.check_cuts()
         if len({tuple(paths) for paths in self._paths.values()}) < len(self._paths):

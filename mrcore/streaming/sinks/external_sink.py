@@ -343,7 +343,11 @@ class ExternalSink(AtLeastOnceSink):
         self._stored_s = time.monotonic()
 
     def _refresh(self) -> None:
-        """Renews an expiring cursor while no epoch has rows. Runs in its own thread until the sink is closed."""
+        """Periodically rewrites the sink's commit marker (its cursor), so that it survives while the stream is idle.
+
+        The marker records the last committed epoch in the destination, which may delete old data after a retention
+        period. Runs in its own thread until the sink is closed.
+        """
         every_s = self._sink.refresh_seconds
         pause_s = 0.0
         while not self._is_closed.wait(pause_s):
