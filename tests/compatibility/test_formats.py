@@ -140,6 +140,9 @@ def test_each_operator_has_run_in_the_newest_fixture_of_streams():
     operators = {kind.__name__ for kind in takers if not getattr(kind, "_is_protocol", False)}
     files = files_in(releases_with("streams")[-1], "streams")
     used = {kind for name, content in files if name.endswith("/operators.json") for kind in json.loads(content)}
+    # operators.json only records coverage, under the class names of its release. Stored state has no class names.
+    renamed = {"FedRows": "SourceFunctionRows", "PassedLines": "SourceFunctionLines"}
+    used = {renamed.get(kind, kind) for kind in used}
     assert "NativeWindows" in operators
     assert operators - used <= {"StatefulOperator"}  # their base class, which the fixture has under its earlier name
 

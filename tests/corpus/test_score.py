@@ -150,7 +150,10 @@ def test_the_model_sees_each_kept_text_once(here):
 @pytest.mark.parametrize(
     ("model", "said"),
     [
-        (lambda texts: lengths(texts)[1:], "returned 2 scores: the batch of 3 texts from in/0000.jsonl, byte 0: take"),
+        (
+            lambda texts: lengths(texts)[1:],
+            "returned 2 scores: the batch of 3 texts from in/0000.jsonl, byte 0: the model must take",
+        ),
         (lambda texts: 0.5, "returned 0.5: the batch of 3 texts"),
         (lambda texts: texts, "return a number or a dict"),
         (lambda texts: [float("nan")] * 3, "return a finite number"),

@@ -271,7 +271,7 @@ try:
 except mr.InputError as error:
     print(error)
 """
-LARGE = "from mrcore.executors.local import asking; file_inspection.SMALL_INPUT = 0\n"
+LARGE = "from mrcore.executors.local import file_inspection; file_inspection.SMALL_INPUT = 0\n"
 NO_PROCESS = """\
 from mrcore.executors import worker_process
 def fails(self, **how): raise OSError(11, "no room")

@@ -169,7 +169,7 @@ def test_a_missing_or_ambiguous_job_name_is_refused(folder):
     assert folder.run("run", "jobs/job.py", "in").failed(2, "jobs/job.py has Count, Lengths: write jobs/job.py:NAME")
     assert folder.run("run", "jobs/job.py:Nobody", "in").failed(2, "no class or function 'Nobody'")
     assert folder.run("run", "jobs/job.py:CACHE", "in").failed(2, "no class or function 'CACHE'")
-    assert folder.run("run", "jobs/job.py:as_job", "in").failed(2, "does not take these arguments", "follows --")
+    assert folder.run("run", "jobs/job.py:as_job", "in").failed(2, "does not take these arguments", "after --")
     assert folder.run("run", "jobs/job.py:nothing", "in").failed(
         2, "nothing produces bytes, but 'mrcore run' writes pairs: return a dataset of pairs"
     )

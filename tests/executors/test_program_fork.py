@@ -120,7 +120,7 @@ def test_the_threads_that_read_an_arrow_schema_do_not_prevent_clones(tmp_path):
     table = arrow.table({"k": [row % 50 for row in range(3000)], "v": range(3000)})
     with arrow.ipc.new_file(tmp_path / "rows.arrow", table.schema) as file:
         file.write_table(table, 500)
-    as_if_large = "from mrcore.executors.local import asking; file_inspection.SMALL_INPUT = 0"
+    as_if_large = "from mrcore.executors.local import file_inspection; file_inspection.SMALL_INPUT = 0"
     how = "how = dict(executor=mr.Local(2), split='4KiB')"
     program = Program(tmp_path, f"{as_if_large}\n{how}\nmr.read_ipc('rows.arrow'){GROUPS}\n")
     assert (program.starts, len(program.workers)) == (["os.fork"], 2)

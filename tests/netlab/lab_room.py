@@ -133,7 +133,7 @@ class Room:
 def _environment() -> dict[str, str]:
     """Returns that of this process, but for what names its folders."""
     ours = {name: value for name, value in os.environ.items() if not name.startswith(("XDG_", "MRCORE_TOKEN"))}
-    paths = (SOURCES, f"{TESTS}/sharing", f"{TESTS}/netlab")
+    paths = (SOURCES, f"{TESTS}/support", f"{TESTS}/netlab")
     return ours | {"HOME": HOME, "TMPDIR": "/tmp", "PYTHONPATH": os.pathsep.join(paths)}
 
 

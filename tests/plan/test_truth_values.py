@@ -44,7 +44,7 @@ def test_two_spellings_get_a_note_whose_remedy_works(read, capsys, meeting, spel
 def test_a_literal_with_another_spelling_gets_a_note(read, capsys, condition):
     rows = read("a", "True", "False")
     rows.filter(condition)
-    assert "is text, so its 'True' differs" in capsys.readouterr().err
+    assert "is text, so its value 'True' does not match" in capsys.readouterr().err
     assert rows.filter(col("paid").cast(bool) == True).size(HERE) == 1  # noqa: E712
     rows.filter(col("paid") == "False", col("paid").is_in(["true", "True"]))
     assert not capsys.readouterr().err
@@ -53,7 +53,7 @@ def test_a_literal_with_another_spelling_gets_a_note(read, capsys, condition):
 def test_the_files_of_one_input_may_differ(read, tmp_path, capsys):
     read("a", "true", "false"), read("b", "True", "False")
     mr.read_csv(tmp_path).filter(paid="true")
-    assert "its 'True' differs from 'true'" in capsys.readouterr().err
+    assert "'True' does not match other spellings such as 'true'" in capsys.readouterr().err
 
 
 def test_other_comparisons_sample_no_text(read, monkeypatch):

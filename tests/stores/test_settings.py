@@ -40,7 +40,7 @@ def test_the_option_has_settings_and_options():
         ("s3://b,endpoint=host:9000", "invalid endpoint"),
         ("s3://b,endpoint=http://u:hidden@host", "invalid endpoint"),
         ("s3://b,region=", "non-empty"),
-        ("s3://b,secret_access_key=hidden", "takes no secret_access_key"),
+        ("s3://b,secret_access_key=hidden", "does not accept secret_access_key"),
         ("s3://b,anonymus", "anonymous"),
         ("s3://b,forward=perhaps", "true or false"),
         ("s3://b,anonymous,profile=p", "uses no profile"),

@@ -78,7 +78,8 @@ def _compile_python(text):
     tree = _WordingRemover().visit(ast.parse(text))
     for node in ast.walk(tree):
         # The compiler emits some instructions only to mark lines.
-        node.lineno = node.end_lineno = node.col_offset = node.end_col_offset = 1
+        for position in ("lineno", "end_lineno", "col_offset", "end_col_offset"):
+            setattr(node, position, 1)
         if isinstance(getattr(node, "body", None), list):
             node.body = [statement for statement in node.body if not isinstance(statement, ast.Pass)] or node.body[:1]
     return compile(tree, "", "exec")

@@ -15,9 +15,9 @@ MAY_ASK_ADDRESSES = {
     "mrcore/connectors/kafka/avro_resolution.py::Resolution._resolve_type": "recognizes resolved records",
     "mrcore/streaming/planner/side_effects.py::SideEffects._visit": "finds the objects that it has visited already",
     "mrcore/engine/needs.py::names_in": "knows lists again; the specs give the order",
-    "mrcore/engine/expr/expressions.py::_listed": "finds the calls that it has met; their arguments decide the order",
+    "mrcore/engine/expr/expressions.py::_flatten_calls": "finds visited calls; their arguments decide the order",
     "mrcore/engine/operators/user_functions.py::UserObject.__hash__": "equal plans share a file; no order follows",
-    "mrcore/plan/digests.py::_part": "nodes with one function are equal while they live; nothing is written by it",
+    "mrcore/plan/digests.py::_digest_of_field": "live nodes with one function are equal; nothing is written by it",
     "mrcore/engine/udf/canonical.py::address_of": "finds what was met before; nothing is written or sorted by it",
 }
 

@@ -115,7 +115,7 @@ def test_hosts_that_share_a_home_have_their_own_folders_and_the_old_one_keeps_it
     folder_on("node-1")
     claim(os.fsencode(tmp_path / "mrcore/worker"), notes.append).leave()
     assert [folder_on(host) for host in ("node-1", "node", "node-10")] == [b"worker", b"worker-node", b"worker-node-10"]
-    assert "which a worker on node-1 made" in notes[0]
+    assert "which a worker on node-1 created" in notes[0]
 
 
 @pytest.mark.slow

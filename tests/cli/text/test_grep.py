@@ -174,7 +174,7 @@ def test_options_are_spelled_as_for_gnu_grep(grep, words, expected):
         ("a\\ in", "trailing backslash"),
         (r"a\{1 in", "invalid repetition count"),
         ("-E a{2,1} in", "invalid repetition count"),
-        (f"-E a{{{'9' * 5000}}} in", "more than 32767"),
+        (f"-E a{{{'9' * 5000}}} in", "exceeds 32767"),
         (f"-E {'(' * 5000}a in", "nested more than"),
         (f"-E a{'*' * 5000} in", "nested more than"),
         ("-f missing in", "cannot read: missing"),

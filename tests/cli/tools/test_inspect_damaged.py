@@ -112,7 +112,7 @@ def test_inspect_survives_manifest_values_of_any_type(output, capsys):
             assert "corrupt manifest" in str(error), variant
     for place in ({"file": {"a": 1}}, {"file": 7}, {"records": True}, {"records": "1"}, {"bytes": -1}, {"xxh3": None}):
         path.write_text(json.dumps(sound | {"parts": [sound["parts"][0], sound["parts"][1] | place]}))
-        assert f"part 1: {next(iter(place))} is not" in str(ask(output))
+        assert f"part 1: the field {next(iter(place))!r} is not" in str(ask(output))
 
 
 def test_inspect_survives_corrupt_manifest_bytes(output, capsys):

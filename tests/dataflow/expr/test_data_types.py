@@ -53,7 +53,7 @@ def test_named_takes_types_with_parameters():
         ('mr.Datetime("us", "Asia/Tokyo")', "dt.convert_time_zone('Asia/Tokyo')"),
         ('mr.Datetime(unit="us")', "did you mean 'time_unit'"),
         ('mr.Duration("us")', "write mr.Float64"),
-        ("mr.Decimal(38, 19)", "at most 18 places"),
+        ("mr.Decimal(38, 19)", "at most 18 decimal places"),
         ("mr.Int64(8)", "has no parameters"),
         ('mr.col("a").cast(mr.Decimal(9, 2))', "read the column with types="),
         ("mr.col(mr.Decimal)", "name the columns"),

@@ -106,7 +106,7 @@ def test_text_comes_from_an_open_file():
         (mr.read_csv, {"delimter": ";"}, "delimiter"),
         (mr.read_csv, {"null_values": {"id": "NA"}}, "write nulls="),
         (mr.read_csv, {"columns": [9]}, "indices below 4"),
-        (mr.read_csv, {"schema_overrides": [int]}, "by column"),
+        (mr.read_csv, {"schema_overrides": [int]}, "map column names to types"),
         (mr.read_csv, {"header": 1.5}, "lists of str"),
         (mr.read_parquet, {"types": {"id": int}}, "cast afterwards"),
         (mr.read_jsonl, {"lines": True}, "remove it"),

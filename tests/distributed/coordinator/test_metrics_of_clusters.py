@@ -132,7 +132,7 @@ class Bare:
         self.scheduler, _ = Scheduler.recover(SchedulerConfig(), Ledger(), 0)
         self.coordinator = self
         self.driver_sessions = {}
-        self.ends = {}
+        self.worker_connections = {}
         self.now_ns = 0
         self.metrics = ClusterMetrics(self)
 

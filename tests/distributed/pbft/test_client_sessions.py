@@ -27,7 +27,7 @@ class Owner:
         self.files = []
         self.lost = []
         self.notes = []
-        self.meet = self.met.append
+        self.on_client_connected = self.met.append
         self.note = self.notes.append
 
     def take_blobs(self, client, message):

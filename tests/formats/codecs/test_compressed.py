@@ -85,12 +85,10 @@ def test_damage_is_an_error_with_the_file(tmp_path, kind):
 def test_other_formats_are_refused_by_their_first_bytes(tmp_path, kind):
     path = tmp_path / "name says nothing"
     path.write_bytes(FOREIGN[kind])
-    with pytest.raises(
-        mr.InputError, match=f"^cannot read {kind} data, detected by its first bytes: .*name says nothing"
-    ):
+    with pytest.raises(mr.InputError, match=f"^{kind} data, by its first bytes: .*name says nothing"):
         words(path)
     (tmp_path / "x.br").write_bytes(b"\x0b\x02\x80a b\n\x03")
-    with pytest.raises(mr.InputError, match=r"brotli data, detected by its name: .*x\.br: decompress it: brotli -dc"):
+    with pytest.raises(mr.InputError, match=r"brotli data, by its name: .*x\.br: decompress it: brotli -dc"):
         words(tmp_path / "x.br")
 
 

@@ -313,7 +313,7 @@ def test_the_codecs_of_hadoop_are_read(ending):
 
 @pytest.mark.parametrize("ending", ["snappy", "lzo", "lzo_deflate"])
 def test_other_framings_are_refused(ending):
-    with pytest.raises(mr.InputError, match="data, detected by its name"):
+    with pytest.raises(mr.InputError, match="data, by its name"):
         words(put(f"a.{ending}", b"\x10\x3c\x01\x02" + bytes(range(20))))
 
 

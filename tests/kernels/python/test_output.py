@@ -151,5 +151,5 @@ def test_dates_and_decimals_in_the_first_column_are_text_that_comes_back() -> No
 
 @each("text", [b"datetime.date.today()", b"Decimal('x')", b"datetime.date(10**99)", b"print(Decimal(1))"])
 def test_a_line_calls_nothing_but_the_classes_of_keys(text: bytes) -> None:
-    with pytest.raises(ValueError, match=r"no value|malformed"):
+    with pytest.raises(ValueError, match=r"not a valid literal|malformed"):
         parse_line(text, ("repr",))

@@ -103,9 +103,9 @@ def test_padded_numbers_are_read_and_packed_to_their_shortest_form() -> None:
     ("value", "what"),
     [
         (b"", "cut off"),
-        (b"\x00", "without"),
-        (b"\x00\x01\x01\x01", "without"),
-        (b"\x01\x05\x01\x00", "without"),
+        (b"\x00", "a group is empty"),
+        (b"\x00\x01\x01\x01", "a group is empty"),
+        (b"\x01\x05\x01\x00", "a group is empty"),
         (b"\x01\x05\x00", "count"),
         (b"\x01\x05" + reference.encode_varint(2**63), "count"),
         (b"\x01\x05" + reference.encode_varint(2**64), "too large"),
@@ -127,7 +127,7 @@ def test_values_that_do_not_parse_are_corrupt_and_say_why(value: bytes, what: st
     for read in (pack, decode):
         with pytest.raises(CorruptionError, match=what):
             read(value)
-    with pytest.raises(CorruptionError, match=what if value else "without"):
+    with pytest.raises(CorruptionError, match=what if value else "no group of postings"):
         text_of([block_of([(b"w", value)])], [b"p"] * 9, True)
 
 

@@ -13,7 +13,7 @@ REFUSED = {
     "<project>": "<project/>",
     "UTF-8": '<?xml version="1.0" encoding="unknown"?><configuration/>',
     "entity": '<!DOCTYPE c [<!ENTITY e SYSTEM "in">]>' + conf_of(setting("a", "&e;")),
-    "the name ''": conf_of(setting("", "1")),
+    "invalid name ''": conf_of(setting("", "1")),
     "no.xml": conf_of('<xi:include href="no.xml"/>'),
     "circular": conf_of('<xi:include href="a.xml"/>'),
 }

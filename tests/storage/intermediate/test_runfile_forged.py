@@ -169,7 +169,7 @@ def merged(path):
 )
 def test_forged_records_with_valid_checksums_are_detected_by_the_merge(path, stored, said):
     forge(path, [block(len(stored), stored)], [(0, 16, 24 + len(stored), 1, len(stored), len(stored))])
-    with pytest.raises(CorruptionError, match=f"run, segment at byte 16: a record that {said}"):
+    with pytest.raises(CorruptionError, match=f"run, segment at byte 16: a record {said}"):
         merged(path)
 
 

@@ -159,7 +159,7 @@ def test_a_drained_stream_has_ended(tmp_path, rows):
 def test_a_file_that_cannot_be_decompressed_is_named(tmp_path):
     (tmp_path / "logs").mkdir()
     (tmp_path / "logs" / "a.csv.zip").write_bytes(b"PK\3\4" + bytes(100))
-    with pytest.raises(mr.InputError, match=r"zip data, detected by its first bytes: .*decompress it"):
+    with pytest.raises(mr.InputError, match=r"zip data, by its first bytes: .*decompress it"):
         run(mr.read_csv(tmp_path / "logs", schema={"ts": int, "user": str}, follow=True), tmp_path).drain()
 
 
