@@ -139,11 +139,11 @@ def _tables():
     from mrcore.dataflow import reader_arguments
     from mrcore.formats.registry import FORMATS
 
-    for name in (
-        *reader_arguments._RENAMED,
-        *reader_arguments._POST_READ_OPTIONS,
-        *reader_arguments._POLARS_CSV_OPTIONS,
-    ):
+    if hasattr(reader_arguments, "_POST_READ_OPTIONS"):
+        options = (*reader_arguments._POST_READ_OPTIONS, *reader_arguments._POLARS_CSV_OPTIONS)
+    else:  # their names in earlier releases
+        options = (*reader_arguments._AFTERWARDS, *reader_arguments._OF_CSV)
+    for name in (*reader_arguments._RENAMED, *options):
         yield f"mr.read_csv({name})", {}
     for name in reader_arguments._HINTS:
         yield f"mr.read_parquet({name})", {}

@@ -21,6 +21,6 @@ def observer(tmp_path):
 @pytest.fixture
 def small_reads(monkeypatch):
     """Workers that are processes read little at a time, and die where a test wants it; see :mod:`dying_worker`."""
-    sharing = next(path for path in sys.path if (Path(path) / "dying_worker.py").exists())
-    monkeypatch.setenv("PYTHONPATH", sharing)
+    support = next(path for path in sys.path if (Path(path) / "dying_worker.py").exists())
+    monkeypatch.setenv("PYTHONPATH", support)
     monkeypatch.setattr(worker_processes, "MODULE", "dying_worker")

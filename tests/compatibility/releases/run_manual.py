@@ -44,7 +44,7 @@ def answer_for(test_pages, page, folder):
 
 
 def main(python, tree):
-    sys.path[:0] = [tree, f"{tree}/tests/support"]
+    sys.path[:0] = [tree, f"{tree}/tests/support", f"{tree}/tests/sharing"]  # its name in earlier releases
     test_pages = importlib.import_module("tests.docs.test_pages")
     sys.executable = python  # with which the reader starts every block
     pages = sys.stdin.read().splitlines()

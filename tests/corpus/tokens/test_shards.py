@@ -138,7 +138,7 @@ def test_an_empty_corpus_gives_no_shards(shell, tokenizer):
         ("--tokenizer wide --dtype uint16", 2, "too small for a tokenizer with 65,537 entries: write --dtype int32"),
         ("--tokenizer bare", 2, "no end token: {here}/bare/tokenizer.json does not define one in a tokenizer_config"),
         ("--tokenizer bare", 2, f"--eos '{END}'"),
-        ("--tokenizer tokenizer --eos </s>", 2, f"it has {END}"),
+        ("--tokenizer tokenizer --eos </s>", 2, f"its added tokens include {END}"),
         ("--tokenizer tokenizer --dtype uint32", 2, "write uint16 or int32"),
         ("--tokenizer tokenizer --shard-tokens 0", 2, "a positive number of tokens"),
         ("--tokenizer tokenizer --field txet", 3, "did you mean 'text'"),
