@@ -237,7 +237,7 @@ cdef inline uint64_t band_key(const uint16_t *signature, size_t band, size_t row
 
 cdef int add_duplicate_verdict(BucketWriter to, uint64_t position, uint32_t number, uint64_t kept_position,
                                mr_string id, bint counts,
-                Scratch scratch) except -1:
+                               Scratch scratch) except -1:
     """Writes a verdict that the document at ``position`` duplicates the document at ``kept_position``.
 
     With ``counts``, also writes a COPY verdict, which adds 1 to the kept document's count of duplicates. A reference
@@ -495,7 +495,8 @@ cdef class Checker:
                 best = self.closest(position, &equal) if count and members.key.at[8] else NULL
                 if best != NULL:
                     add_duplicate_verdict(to, position, equal, best.position,
-                           mr_string(<uint8_t *>self.signature_of(best) + size, best.id_size), self.counts, scratch)
+                                          mr_string(<uint8_t *>self.signature_of(best) + size, best.id_size),
+                                          self.counts, scratch)
                 elif self.least or not count:
                     self.keep(position, members.value.at + 8, members.value.size - 8)
                 count += 1

@@ -320,8 +320,9 @@ cdef class Matcher:
             if not matches:
                 continue
             confirmed_matches += 0 if matches == ABSENT else matches
-            (<QueuedPiece *>reserve_scratch(self.queued_pieces, sizeof(QueuedPiece)))[0] = QueuedPiece(row, offset,
-                                                                                         self.places.used // 4)
+            (<QueuedPiece *>reserve_scratch(self.queued_pieces, sizeof(QueuedPiece)))[0] = QueuedPiece(
+                row, offset, self.places.used // 4
+            )
             self.queued_pieces.used += sizeof(QueuedPiece)
             self.places.used += (size + 1) * sizeof(uint32_t)
             if self.places.used + self.queued_pieces.used > QUEUE_BYTES_MAX:

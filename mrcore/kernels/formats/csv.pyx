@@ -137,7 +137,7 @@ cdef class CsvReader(TextReader):
         with nogil:
             self.columns.rows = _c.mr_csv_read(&self.csv, text, size, stop, final)
         self.set_outcome(self.csv.next, FAULTS[<int>self.csv.fault], self.csv.fault_at, self.csv.fault_column,
-                 _c.mr_csv_row_end(&self.csv))
+                         _c.mr_csv_row_end(&self.csv))
         return self.columns.rows
 
     def skip(self, size_t size, size_t stop, bint final):

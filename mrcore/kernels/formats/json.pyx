@@ -180,7 +180,7 @@ cdef class JsonReader(TextReader):
                 raise self.too_long(size - self.json.next)
             self._grow_marks(min(2 * <size_t>self.json.marks.room, self.marks_max))
         self.set_outcome(self.json.next, FAULTS[<int>self.json.fault], self.json.fault_at, self.json.fault_column,
-                 _c.mr_json_row_end(&self.json))
+                         _c.mr_json_row_end(&self.json))
         return self.columns.rows
 
     def take_rounded(self):

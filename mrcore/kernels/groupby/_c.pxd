@@ -27,7 +27,7 @@ cdef extern from "groupby/mr_grouping.h" nogil:
     size_t mr_grouping_bytes(const mr_grouping_table *table)
     mr_status mr_grouping_add(mr_grouping_table *table, const mr_column *columns, size_t rows, size_t *next)
     mr_status mr_grouping_bypass(mr_grouping_table *table, const mr_column *columns, size_t rows, size_t *next,
-                               mr_radix *radix, uint32_t *want)
+                                 mr_radix *radix, uint32_t *want)
     const uint8_t *mr_grouping_key(const mr_grouping_table *table, uint64_t group, size_t *size)
     const uint64_t *mr_grouping_states(const mr_grouping_table *table, uint64_t group)
     void mr_grouping_column(const mr_grouping_table *table, uint32_t k, uint64_t first, size_t count, mr_column *column)

@@ -320,7 +320,7 @@ cdef class SeriesTable(GroupTable):
         while True:
             with nogil:
                 status = _c.mr_grouping_bypass(&self.table, columns.column, columns.rows, &first, &buffer.radix,
-                                             &needed_chunks)
+                                               &needed_chunks)
             if status == _c.MR_OK or needed_chunks:
                 break
             self.grow_key_buffer()

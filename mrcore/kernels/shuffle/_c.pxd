@@ -105,7 +105,7 @@ cdef extern from "shuffle/mr_radix.h" nogil:
     mr_status mr_radix_feed(mr_radix *radix, mr_tokenize_fn tokenize, const uint8_t *text, size_t size, int final,
                             int lower, size_t *consumed)
     mr_status mr_radix_add_table(mr_radix *radix, const mr_table *table, uint32_t document, mr_table_cursor *cursor,
-                            uint32_t *want)
+                                 uint32_t *want)
     const int MR_RADIX_ADD_SLACK
     mr_status mr_radix_add(mr_radix *radix, const uint8_t *key, size_t size, const uint64_t *hash, const uint8_t *value,
                            size_t value_size, uint32_t *want)

@@ -126,7 +126,7 @@ cdef class RowPacker:
                     &self.layout.layout, columns.column, row, columns.rows, self.bound, len(self.bound)
                 )
             needed = _c.mr_flat_put_keys(&self.layout.layout, columns.column, row, columns.rows,
-                                       <uint8_t *>self.scratch.address, self.scratch.size, batch)
+                                         <uint8_t *>self.scratch.address, self.scratch.size, batch)
             self.scratch.reserve(needed)
             row += batch.count
             if self.bound is not None:

@@ -39,7 +39,7 @@ cdef extern from "streaming/mr_seen.h" nogil:
     void mr_seen_hash(const mr_column *columns, const uint32_t *by, size_t count, mr_hash128 partition,
                       const uint32_t *taken, size_t rows, mr_seen_id *ids)
     size_t mr_seen_deduplicate(mr_seen *seen, mr_seen_id *ids, size_t rows, uint32_t *taken, uint64_t *times,
-                        uint64_t *watermarks, size_t *changed, uint64_t *late)
+                               uint64_t *watermarks, size_t *changed, uint64_t *late)
     void mr_seen_put(mr_seen *seen, const mr_seen_id *ids, size_t count)
     int64_t mr_seen_fill_bloom(const mr_seen *seen, const mr_bloom *known)
     void mr_seen_fetch(mr_seen *seen, const mr_seen *older, const mr_bloom *known, const mr_seen_id *ids, size_t rows)
@@ -52,7 +52,7 @@ cdef extern from "streaming/mr_places.h" nogil:
         size_t rows[9]
     void mr_places_group_by_pane(const mr_windows *windows, int64_t pane, const uint64_t *times,
                                  const uint64_t *watermarks,
-                       size_t rows, uint32_t *taken, mr_places *found)
+                                 size_t rows, uint32_t *taken, mr_places *found)
     const int64_t MR_PLACES_ALL
     ctypedef struct mr_pane_pair:
         int64_t begin, border, end

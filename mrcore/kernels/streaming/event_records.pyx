@@ -467,7 +467,7 @@ cdef class OutputRows:
                  size_t right_size) except -1:
         """Adds a row whose tie-breaker is ``order`` followed by ``later_order``. A side of size 0 is all nulls."""
         cdef uint8_t *out = reserve_scratch(self.rows,
-                                     WORD + 3 * VARINT_MAX + order_size + later_size + left_size + right_size)
+                                            WORD + 3 * VARINT_MAX + order_size + later_size + left_size + right_size)
         memcpy(out, &time, WORD)
         out = mr_varint_put(out + WORD, order_size + later_size)
         memcpy(out, order, order_size)

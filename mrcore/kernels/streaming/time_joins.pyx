@@ -133,7 +133,7 @@ cdef class Slice:
         cdef size_t value_size = length_size + event.order_size + event.row_size
         cdef uint32_t offset = <uint32_t>(self.entries.used // ALIGNMENT)
         cdef uint8_t *out = reserve_scratch(self.entries,
-                                     2 * ALIGNMENT + 2 * VARINT_MAX + 3 * WORD + event.key_size + value_size)
+                                            2 * ALIGNMENT + 2 * VARINT_MAX + 3 * WORD + event.key_size + value_size)
         cdef Slot *slot
         # Write the entry: a null link, the record key (hash, key, time, number), and the value (order, row).
         self.entry(offset)[0] = 0

@@ -103,7 +103,7 @@ cdef class Clock:
             raise ValueError(f"expected columns of types {self.types}, got {columns.types}")
         with nogil:
             row_count = _c.mr_clock_run(&self.clock, &columns.column[self.time], columns.rows, selection, time.numbers,
-                                    watermark.numbers)
+                                        watermark.numbers)
         self.left_out += columns.rows - row_count
         for row in range(row_count if self.tracks_latest else 0):
             if self.latest < <int64_t>time.numbers[row] <= self.clock.horizon:
@@ -111,8 +111,8 @@ cdef class Clock:
         if self.seen is not None:
             # With unbounded disorder no row is late, so a row's own time decides whether its id is still remembered.
             row_count = self.seen.take(columns, selection, time.numbers,
-                                   time.numbers if self.clock.disorder < 0 else watermark.numbers, row_count,
-                                   self.watermark)
+                                       time.numbers if self.clock.disorder < 0 else watermark.numbers, row_count,
+                                       self.watermark)
         select_rows(columns, self.all, selection, row_count, row_count == columns.rows, self.made, self.results)
         self.results.column[column_count] = time[0]
         self.results.column[column_count + 1] = watermark[0]
@@ -425,8 +425,9 @@ cdef class PaneAssigner:
             return
         with nogil:
             _c.mr_places_group_by_pane(&self.windows, self.pane, columns.column[self.time].numbers,
-                             columns.column[self.watermark].numbers, columns.rows, <uint32_t *>self.taken.address,
-                             &panes)
+                                       columns.column[self.watermark].numbers, columns.rows,
+                                       <uint32_t *>self.taken.address,
+                                       &panes)
         for age in range(_c.MR_BATCH_PANES_MAX):
             if panes.rows[age]:
                 select_rows(columns, self.kept, selection + offset, panes.rows[age], panes.rows[age] == columns.rows,
