@@ -68,11 +68,11 @@ def test_a_stream_resumes_with_any_other_number_of_workers(tmp_path, name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("message", "where"), thinned(["Given", "Cut", "Close", "Merge", "Seal"], ["before", "behind"])
+    ("message", "where"), thinned(["PartitionAssignment", "Cut", "Close", "Merge", "Seal"], ["before", "behind"])
 )
 def test_a_stream_survives_the_death_of_a_worker(tmp_path, monkeypatch, observer, message, where):
     make_inputs(tmp_path, 2000)
-    count = 2 if where == "behind" and message != "Given" else 1
+    count = 2 if where == "behind" and message != "PartitionAssignment" else 1
     monkeypatch.setenv(DEATH, f"1 {message} {where} {count} {tmp_path / 'died'}")
     stream = mr.submit(
         [clicks(tmp_path, follow=True).write_csv(tmp_path / "out", run=False)],
