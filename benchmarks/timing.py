@@ -117,10 +117,10 @@ class Report:
             print(f"{case}: {peer}: {_medians(theirs)}", flush=True)
 
     def add_peers(self, case: str, runs: Mapping[str, Sequence[Run]]) -> None:
-        """Compares the runs of the program ``mrcore`` with those of each other one."""
+        """Compares the runs of the program ``mrcore`` with those of each other one, a PEER or PEER/FORMULATION."""
         peers = [name for name in runs if name != "mrcore"]
         for peer in peers:
-            self.add(case, runs["mrcore"], peer, runs[peer])
+            self.add(case, runs["mrcore"], peer.partition("/")[0], runs[peer])
         if not peers:
             self.add(case, runs["mrcore"])
 

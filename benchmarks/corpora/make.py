@@ -172,6 +172,12 @@ def rows(ending: str, millions: int, digest: str, about: str) -> Corpus:
     return whole_output(name, f"rows-{millions}m.{ending}", digest, about, "rows", ending, millions * 1_000_000, 6)
 
 
+def users(millions: int, digest: str, about: str) -> Corpus:
+    """The same rows as CSV, with a text for a key."""
+    name = f"users-{millions}m"
+    return whole_output(name, f"{name}.csv", digest, about, "rows", "users", millions * 1_000_000, 6)
+
+
 def whole_output(name: str, path: str, digest: str, about: str, generator: str, *arguments: str | int) -> Corpus:
     def make(target: Path) -> str:
         with generated(generator, *arguments) as source, target.open("wb") as out:
@@ -312,9 +318,11 @@ CORPORA = (
     generated_file("pairs-16m", 16 * MIB, 4, "42999d9f40ecf506", "1.1 million lines of a number TAB a fraction"),
     generated_file("pairs-282m", 282 * MIB, 4, "2611643c235abfad", "the same, 20 million lines, 1 million keys"),
     rows("csv", 1, "9697196dc51937b4", "a million rows of CSV, k,v,n: a key of 100,000, a fraction, a whole number"),
-    rows("csv", 5, "a8354c71e5ca0c21", "the same, 5 million rows, 101 MB"),
     rows("csv", 20, "720896fa90d4669d", "the same, 20 million rows, 403 MB"),
     rows("csv", 100, "136167d53d016623", "the same, 100 million rows, 2 GB"),
+    users(1, "048a5fb21425c2b6", "the rows of rows-1m with text keys, such as user_4711"),
+    users(5, "7bbc37740dd774f6", "the same, 5 million rows, 126 MB"),
+    users(100, "f9aaa8128b6e3582", "the same, 100 million rows, 2.5 GB"),
     rows("jsonl", 1, "697afe9cbc44c31c", "the rows of rows-1m as lines of JSON"),
     JSONL,
     rows("jsonl", 100, "d9fa744f8083c521", "those of rows-100m, 3.4 GB"),

@@ -1,8 +1,10 @@
-/* rows csv|jsonl ROWS SEED > FILE: rows of a key k, a fraction v and a whole number n, 20 bytes each as CSV.
+/* rows csv|jsonl|users ROWS SEED > FILE: rows of a key k, a fraction v and a whole number n, 20 bytes each as CSV.
  *
  * k is a whole number below 100,000 and n one below 1,000,000, each as likely. v is normal with mean 100 and standard
  * deviation 40, with at most three decimals and none that is a zero at the end. Its normal number is a sum of twelve
  * uniform ones, the oldest way to make one (no value is beyond six deviations), for that needs whole numbers only.
+ *
+ * The form `users` is CSV with a text for a key: `user_` and then k.
  */
 #include "random_words.h"
 
@@ -15,6 +17,7 @@
 #define TERMS 12u       /* their sum has a standard deviation of 1 where each is below 1, and a mean of 6 */
 
 static const char *const CSV[] = {"", ",", ",", "\n"}, *const JSONL[] = {"{\"k\":", ",\"v\":", ",\"n\":", "}\n"};
+static const char *const USERS[] = {"user_", ",", ",", "\n"};
 
 /* v in thousandths, of terms of 16 bits, each taken for the middle of its interval. */
 static int32_t draw_thousandths(rng *r)
@@ -28,12 +31,13 @@ static int32_t draw_thousandths(rng *r)
 
 int main(int argc, char **argv)
 {
-    int is_csv = argc == 4 && !strcmp(argv[1], "csv");
+    int has_text_key = argc == 4 && !strcmp(argv[1], "users");
+    int is_csv = has_text_key || (argc == 4 && !strcmp(argv[1], "csv"));
     if (argc != 4 || (!is_csv && strcmp(argv[1], "jsonl"))) {
-        fprintf(stderr, "usage: rows csv|jsonl ROWS SEED > FILE\n");
+        fprintf(stderr, "usage: rows csv|jsonl|users ROWS SEED > FILE\n");
         return 2;
     }
-    const char *const *around = is_csv ? CSV : JSONL;
+    const char *const *around = has_text_key ? USERS : is_csv ? CSV : JSONL;
     corpus c = corpus_open("0");
     rng r = rng_seed(strtoull(argv[3], NULL, 10));
     if (is_csv)

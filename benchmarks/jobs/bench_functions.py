@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Times users' own map and reduce functions, beside a plain loop in one process or another build of mrcore.
+"""Times users' own map and reduce functions, beside a plain loop, ``multiprocessing`` or another build of mrcore.
 
-``function_programs.py`` has the jobs, and ``function_loops.py`` the loops. Word counts read the files of ``--text``;
-the other inputs are generated. All programs of a case must write the same lines.
+``function_programs.py`` has the jobs, ``function_loops.py`` the loops, and ``function_pools.py`` the programs with
+``multiprocessing``. Word counts read the files of ``--text``; the other inputs are generated. All programs of a case
+must write the same lines.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ sys.path.append(str(HERE.parents[1]))
 
 from benchmarks.jobs.bench_pairs import write_input  # noqa: E402
 from benchmarks.jobs.function_loops import LOOPS  # noqa: E402
+from benchmarks.jobs.function_pools import FORMULATIONS, POOLS  # noqa: E402
 from benchmarks.timing import absolute, benchmark, in_turns, option_parser, timed  # noqa: E402
 
 CASES = (*LOOPS, "add", "other-function", "other-combiner", "dicts", "untranslated", "fallback", "tiny")
@@ -86,6 +88,9 @@ def main() -> None:
             commands = {"mrcore": [sys.executable, *job]}
             if case in LOOPS:
                 commands["plain loop"] = [sys.executable, "-P", HERE / "function_loops.py", case]
+            if case in POOLS:
+                pool = [sys.executable, "-P", HERE / "function_pools.py", case]
+                commands |= {f"multiprocessing/{formulation}": [*pool, formulation] for formulation in FORMULATIONS}
             if options.before:
                 commands["before"] = [options.before, *job]
             check = functools.partial(check_lines, set())

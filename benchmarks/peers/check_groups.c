@@ -13,6 +13,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -20,6 +21,7 @@
 #define KEYS 100000u
 #define SCALE 0x1p62 /* the last bit of the double 0.001 is worth 1 / SCALE */
 #define ERROR_MAX 1e-12
+#define TEXT_KEY "user_" /* stands before k where the key is a text */
 
 typedef struct {
     uint64_t count, sum_n;
@@ -62,8 +64,8 @@ static const char *find_number(const char *at)
     return at;
 }
 
-/* Adds up the rows; returns their number. */
-static uint64_t group_rows(const char *name, group *groups)
+/* Adds up the rows; returns their number. Sets key_prefix to the text before each k. */
+static uint64_t group_rows(const char *name, group *groups, const char **key_prefix)
 {
     int file = open(name, O_RDONLY);
     struct stat state;
@@ -75,6 +77,7 @@ static uint64_t group_rows(const char *name, group *groups)
         fail(name, "cannot be mapped, or has no line end at its end");
     while (*text != '{' && *at++ != '\n') /* the names, which JSON has in each line */
         ;
+    *key_prefix = at < end && *at == TEXT_KEY[0] ? TEXT_KEY : "";
     uint64_t rows = 0;
     for (; at < end; at++, rows++) {
         uint64_t k, n;
@@ -121,13 +124,16 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: check_groups ROWS ANSWER\n");
         return 2;
     }
-    uint64_t rows = group_rows(argv[1], groups), lines = 0;
+    const char *key_prefix;
+    uint64_t rows = group_rows(argv[1], groups, &key_prefix), lines = 0;
     double error = 0;
     char line[256];
     while (fgets(line, sizeof line, answer)) {
-        if (!lines && (*line < '0' || *line > '9')) /* the names */
+        if (!lines && *line == 'k') /* the names */
             continue;
-        double found = check_line(argv[2], line, groups);
+        if (strncmp(line, key_prefix, strlen(key_prefix)))
+            fail(argv[2], "a key has lost its text");
+        double found = check_line(argv[2], line + strlen(key_prefix), groups);
         error = found > error ? found : error;
         lines++;
     }

@@ -36,7 +36,8 @@ GROUP = "select k, count(*) as n, sum(n) as s, sum(v) as t, avg(v) as m from {} 
 # The mean is one of two sums that are there already.
 GROUP_DIVIDED = "select *, t / n as m from (select k, count(*) as n, sum(n) as s, sum(v) as t from {} group by k)"
 TYPES = "{{'k': 'integer', 'v': 'double', 'n': 'integer'}}"
-PLAIN = f"auto_detect = false, header = true, delim = ',', columns = {TYPES}"
+CSV_TYPES = "{{'k': 'varchar', 'v': 'double', 'n': 'integer'}}"
+PLAIN = f"auto_detect = false, header = true, delim = ',', columns = {CSV_TYPES}"
 
 TOP_OF_FIELD = (
     "select w, count(*) as n from (select unnest(string_split(text, ' ')) as w from {}) where w <> ''"
@@ -68,7 +69,7 @@ FORMULATIONS = {
     },
     "group-csv": {
         "inferred": GROUP.format("read_csv('{input}')"),
-        "typed": GROUP.format(f"read_csv('{{input}}', types = {TYPES})"),
+        "typed": GROUP.format(f"read_csv('{{input}}', types = {CSV_TYPES})"),
         "plain": GROUP_DIVIDED.format(f"read_csv('{{input}}', {PLAIN})"),
     },
     "group-jsonl": {

@@ -110,6 +110,7 @@ def sort_csv(source: str) -> pl.LazyFrame:
 # Groups of rows: a file of CSV with names in its first line, `k,v,n`, and a mean that is one of two sums already made.
 
 ROWS = {"k": pl.Int32, "v": pl.Float64, "n": pl.Int64}  # a sum has the type of its column
+CSV_ROWS = ROWS | {"k": pl.String}
 SUMS = (pl.len().alias("n"), pl.col("n").sum().alias("s"), pl.col("v").sum().alias("t"))
 
 
@@ -118,11 +119,16 @@ def group_inferred(source: str) -> pl.LazyFrame:
 
 
 def group_typed(source: str) -> pl.LazyFrame:
-    return pl.scan_csv(source, schema=ROWS).group_by("k").agg(*SUMS, pl.col("v").mean().alias("m"))
+    return pl.scan_csv(source, schema=CSV_ROWS).group_by("k").agg(*SUMS, pl.col("v").mean().alias("m"))
 
 
 def group_divided(source: str) -> pl.LazyFrame:
-    sums = pl.scan_csv(source, schema=ROWS).group_by("k").agg(*SUMS)
+    sums = pl.scan_csv(source, schema=CSV_ROWS).group_by("k").agg(*SUMS)
+    return sums.with_columns((pl.col("t") / pl.col("n")).alias("m"))
+
+
+def group_categorical(source: str) -> pl.LazyFrame:
+    sums = pl.scan_csv(source, schema=ROWS | {"k": pl.Categorical}).group_by("k").agg(*SUMS)
     return sums.with_columns((pl.col("t") / pl.col("n")).alias("m"))
 
 
@@ -153,7 +159,12 @@ FORMULATIONS: dict[str, dict[str, Callable[[str], pl.LazyFrame]]] = {
     "bigrams": {"two-lists": two_lists, "two-lists-joined": two_lists_joined},
     "index": {"names": index_names, "numbers": index_numbers, "in-order-in-memory": index_in_order},
     "sort": {"lines": sort_lines, "csv": sort_csv, "lines-in-memory": sort_lines},
-    "group-csv": {"inferred": group_inferred, "typed": group_typed, "divided": group_divided},
+    "group-csv": {
+        "inferred": group_inferred,
+        "typed": group_typed,
+        "divided": group_divided,
+        "categorical": group_categorical,
+    },
     "group-jsonl": {"inferred": group_json_inferred, "typed": group_json_typed},
     "top-field": {"inferred": field_inferred, "typed": field_typed},
 }

@@ -33,7 +33,7 @@ sys.path.append(str(HERE.parents[1]))
 
 from benchmarks.corpora.documents import write_documents
 
-CSV_ROW_BYTES = 20.16  # the mean of rows.c
+CSV_ROW_BYTES = {"csv": 20.16, "users": 25.16}  # the means of the forms of rows.c
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +43,8 @@ class Workload:
     command: Callable[[str, Path, str], list[str | Path]]  # of the program, the input and the number of workers
     output: str = "output"
     document_files: int = 0  # into which the generated text is cut; 0: the job reads the text itself
+    is_compressed: bool = False  # whether these files are in gzip
+    row_form: str = "csv"  # of rows.c
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +70,14 @@ def count_words(mrcore: str, source: Path, workers: str) -> list[str | Path]:
     return [mrcore, "wordcount", source, "-j", workers, "-o", "output"]
 
 
+def count_words_of_documents(mrcore: str, source: Path, workers: str) -> list[str | Path]:
+    return [*count_words(mrcore, source, workers), "--field", "text"]
+
+
+def count_words_in_python(mrcore: str, source: Path, workers: str) -> list[str | Path]:
+    return [mrcore, "run", HERE / "python_wordcount.py", source, "-j", workers, "-o", "output"]
+
+
 def sort_lines(mrcore: str, source: Path, workers: str) -> list[str | Path]:
     return [mrcore, "sort", source, f"--parallel={workers}", "-o", "output"]
 
@@ -90,9 +100,11 @@ def remove_near_duplicates(mrcore: str, source: Path, workers: str) -> list[str 
 
 WORKLOADS = {
     "zipf": Workload("zipf", 1, count_words),
+    "gzip": Workload("zipf", 1, count_words_of_documents, document_files=64, is_compressed=True),
+    "python": Workload("zipf", 1, count_words_in_python),
     "distinct": Workload("distinct", 3, count_words),
     "sort": Workload("lines", 9, sort_lines),
-    "groups": Workload("rows", 6, group_rows, "output.csv"),
+    "groups": Workload("rows", 6, group_rows, "output.csv", row_form="users"),
     "sort_by": Workload("rows", 6, sort_rows, "output.csv"),
     "dedup": Workload("zipf", 1, remove_duplicates, document_files=64),
     "dedup_file": Workload("zipf", 1, remove_duplicates, document_files=1),
@@ -187,13 +199,15 @@ def generate(workload: Workload, mib: int, work: Path) -> Path:
     program = work / workload.generator
     is_csv = workload.generator == "rows"
     compile_c(program, HERE.parent / "corpora" / f"{workload.generator}.c")
-    size = ["csv", f"{mib * MIB / CSV_ROW_BYTES:.0f}"] if is_csv else [f"{mib * MIB}"]
+    size = [workload.row_form, f"{mib * MIB / CSV_ROW_BYTES[workload.row_form]:.0f}"] if is_csv else [f"{mib * MIB}"]
     source = work / ("input.csv" if is_csv else "input.txt")
     with source.open("wb") as out:
         subprocess.run([program, *size, str(workload.seed)], stdout=out, check=True)
     if workload.document_files:
         write_documents(source, work / "input", workload.document_files)
         source.unlink()
+        if workload.is_compressed:
+            subprocess.run(["gzip", "--fast", "--recursive", work / "input"], check=True)
         return work / "input"
     return source
 

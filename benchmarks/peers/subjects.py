@@ -129,7 +129,7 @@ PEERS = (
             BIGRAMS: ("two-lists", "two-lists-joined"),
             INDEX: ("names", "numbers", "in-order-in-memory"),
             SORT: ("lines", "csv", "lines-in-memory"),
-            CSV_GROUPS: ("inferred", "typed", "divided"),
+            CSV_GROUPS: ("inferred", "typed", "divided", "categorical"),
             JSON_GROUPS: ("inferred", "typed"),
             FIELD_TOP: ("inferred", "typed"),
         },

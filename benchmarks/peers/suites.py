@@ -203,7 +203,7 @@ SUITES = {
     "db-benchmark": Job("db-benchmark: groups of 10 million rows of CSV", "db-benchmark-10m", GROUP_CSV),
     "db-benchmark-parquet-1m": Job("the next one, a rehearsal", "db-benchmark-1m", GROUP_PARQUET),
     "db-benchmark-parquet": Job("the same groups, from Parquet", "db-benchmark-10m", GROUP_PARQUET),
-    "group-parquet-100m": Job("the groups of group-csv-100m, from Parquet", "rows-100m", KEY_GROUPS_PARQUET),
+    "group-parquet-100m": Job("the groups of group-jsonl-100m, from Parquet", "rows-100m", KEY_GROUPS_PARQUET),
     "db-joins-1m": Job("the next one with a million rows, a rehearsal", "db-benchmark-1m", JOIN_CSV),
     "db-joins": Job("db-benchmark: five joins of 10 million rows of CSV", "db-benchmark-10m", JOIN_CSV),
     "tpch-small": Job("the next one at scale 0.1, a rehearsal", None, Suite("tpch", TPCH, tpch_tables("0.1")).play),

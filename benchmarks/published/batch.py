@@ -17,8 +17,8 @@ BETTER = "DuckDB or Polars"
 
 _CORPUS_NAMES = (
     "zipf-256m", "zipf-1g", "linux-1g", "numbered-512m", "tree-25k", "distinct-512m", "messages-256m", "lines-1g",
-    "lines-5g", "pairs-282m", "rows-5m", "rows-20m", "rows-100m", "jsonl-100m", "gz-jsonl-20m", "db-benchmark-10m",
-    "edges-10m",
+    "lines-5g", "pairs-282m", "users-5m", "rows-20m", "rows-100m", "jsonl-100m", "gz-jsonl-20m", "db-benchmark-10m",
+    "users-100m", "edges-10m",
 )  # fmt: skip
 CORPORA = made_by("corpora", PYTHON, BENCHMARKS / "corpora/make.py", *_CORPUS_NAMES, "--into")
 TRANSLATIONS = made_by("translations", PYTHON, BENCHMARKS / "corpora/make.py", "manuals", "--into")

@@ -137,6 +137,17 @@ def test_wrong_groups_are_refused(
     assert said in done.stderr
 
 
+def test_a_text_key_must_keep_its_text(programs, groups, tmp_path):
+    users = tmp_path / "users.csv"
+    answer = tmp_path / "answer"
+    users.write_text("\n".join(run(programs / "rows", "users", "200000", "1")) + "\n")
+    answer.write_text("".join(f"user_{group}" for group in groups))
+    assert run(programs / "check_groups", users, answer) == [str(len(groups)), "200000", "0.0e+00"]
+    answer.write_text("".join(groups))
+    done = subprocess.run([programs / "check_groups", users, answer], capture_output=True, text=True)
+    assert "a key has lost its text" in done.stderr
+
+
 def test_a_missing_group_is_found(programs: Path, rows: Path, groups: list[str], tmp_path: Path) -> None:
     (tmp_path / "answer").write_text("".join(groups[1:]))
     done = subprocess.run([programs / "check_groups", rows, tmp_path / "answer"], capture_output=True, text=True)

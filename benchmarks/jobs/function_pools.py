@@ -1,0 +1,58 @@
+"""The word counts of ``function_programs.py`` with ``multiprocessing``: function_pools.py JOB FORMULATION.
+
+Each of two processes counts half of the files in memory, and the parent adds the counts. The output has the lines that
+mrcore writes, but is not sorted.
+"""
+
+from __future__ import annotations
+
+import functools
+import multiprocessing
+import os
+import sys
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from pathlib import Path
+from typing import TextIO
+
+PROCESSES = 2
+BLOCK_CHARACTERS = 1 << 16
+
+
+def folded_words(text: str) -> list[str]:
+    return [word.strip(".,") for word in text.casefold().split()]
+
+
+def blocks(file: TextIO) -> Iterable[str]:
+    while block := file.read(BLOCK_CHARACTERS):
+        yield block + file.readline()
+
+
+POOLS: dict[str, Callable[[str], list[str]]] = {"wordcount": str.split, "untranslated": folded_words}
+FORMULATIONS: dict[str, Callable[[TextIO], Iterable[str]]] = {"lines": iter, "blocks": blocks}
+
+
+def count_words(job: str, formulation: str, paths: Sequence[Path]) -> Counter[str]:
+    words_of = POOLS[job]
+    counts = Counter[str]()
+    for path in paths:
+        with path.open(encoding="utf-8") as file:
+            for text in FORMULATIONS[formulation](file):
+                counts.update(words_of(text))
+    return counts
+
+
+def main(job: str, formulation: str) -> None:
+    paths = sorted(Path("../text").iterdir())
+    shares = [paths[first::PROCESSES] for first in range(PROCESSES)]
+    totals = Counter[str]()
+    with multiprocessing.Pool(PROCESSES) as pool:
+        for counts in pool.imap_unordered(functools.partial(count_words, job, formulation), shares):
+            totals.update(counts)
+    lines = "".join([f"{word}\t{count}\n" for word, count in totals.items()])
+    os.mkdir("out")
+    Path("out/part-00000").write_text(lines.replace("\\", "\\\\"), encoding="utf-8")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
