@@ -125,8 +125,9 @@ def test_the_page_about_the_format_shows_what_is_written(path):
     lines = re.findall(r"^[0-9a-f]{8}: (.{47})  (.*)$", text, re.MULTILINE)
     assert b"".join(bytes.fromhex(line) for line, _ in lines) == data
     assert "".join(shown for _, shown in lines) == "".join(chr(b) if 32 <= b < 127 else "." for b in data)
-    assert f"mrcore 0.3.0: {len(data)} bytes." in text
-    assert f"version 1, {len(read_sealed(path))} bytes, check" in text
+    assert "that mrcore 0.3.0 wrote" in text
+    assert f"The sealed file has {len(data)} bytes." in text
+    assert f"version 1, the length {len(read_sealed(path))} and the checksum" in text
 
 
 # ---- inputs ---------------------------------------------------------------------------
