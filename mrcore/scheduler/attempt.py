@@ -1,8 +1,11 @@
-"""An attempt: one execution of a task by one worker, under one generation of that worker.
+"""An attempt is one execution of a task by one worker, under one registration (generation) of that worker.
 
-A finished attempt's output counts only once the journal records the commit. If the task has a speculative attempt,
-the scheduler stops whichever did not commit. Its later messages are ignored, but it holds its slot until its
-worker reports that it has ended.
+The output of a finished attempt becomes the task's output only when the scheduler commits it, by recording it in the
+journal.
+
+A slow task may get a second, speculative attempt. When one of the two attempts commits, the scheduler stops the other
+and ignores its later messages. The stopped attempt keeps its slot on the worker until the worker reports that it has
+ended.
 """
 
 from __future__ import annotations
@@ -21,16 +24,16 @@ TABLE = Table(
     "running",
     ("committed", "failed", "lost", "stopped"),
     [
-        Row("running", "finished", "committed", "its output is journaled, or its result if tasks are verified"),
-        Row("running", "failed", "failed", "it reported a failure, or its process died"),
-        Row("running", "lost", "lost", "its worker's lease or process ended, or the worker rejoined without it"),
+        Row("running", "finished", "committed", "the journal records its output (its result, if tasks are verified)"),
+        Row("running", "failed", "failed", "the attempt reported a failure, or its process died"),
+        Row("running", "lost", "lost", "its worker exited, lost its lease, or rejoined without the attempt"),
         Row("running", "vanished", "lost", "its worker's heartbeats have not listed it for one lease period"),
-        Row("running", "cancelled", "stopping", "another attempt committed, its job ended, or it is preempted"),
-        Row("running", "timed out", "stopping", "it has read no input for too long: counts against the limit"),
+        Row("running", "cancelled", "stopping", "another attempt committed, the job ended, or this one is preempted"),
+        Row("running", "timed out", "stopping", "it read no input for too long, which counts as a failed attempt"),
         Row("stopping", "finished", "stopped", "it finished before the cancellation arrived; its output is discarded"),
-        Row("stopping", "failed", "stopped", "on request, or by itself"),
-        Row("stopping", "lost", "stopped", "its worker's lease or process ended, or the worker rejoined without it"),
-        Row("stopping", "vanished", "stopped", "its worker no longer lists it"),
+        Row("stopping", "failed", "stopped", "the attempt stopped as requested, or failed by itself"),
+        Row("stopping", "lost", "stopped", "its worker exited, lost its lease, or rejoined without the attempt"),
+        Row("stopping", "vanished", "stopped", "its worker's heartbeats have stopped listing the attempt"),
     ],
 )
 RUN, STOPPING = map(TABLE.state, ("running", "stopping"))

@@ -1,4 +1,8 @@
-"""A job: stages that are ordered by their data dependencies. A journal record ends it permanently."""
+"""To the scheduler, a job is a set of stages that are ordered by their data dependencies.
+
+A job runs until it succeeds, fails or is cancelled. The scheduler records the outcome in its journal, so a job that has
+ended stays ended after a restart.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ TABLE = Table(
     [
         Row("running", "completed", "succeeded", "every final stage is complete, and its outputs are durable"),
         Row("running", "doomed", "failed", "a task used up its attempts, or failed in a way that a retry cannot fix"),
-        Row("running", "cancelled", "cancelled", "a user requested it"),
+        Row("running", "cancelled", "cancelled", "a user cancelled the job"),
     ],
 )
 RUNNING = TABLE.state("running")

@@ -1,6 +1,11 @@
-"""A stage: the tasks between two shuffles, which read the outputs of the stages before it.
+"""A stage is the set of tasks between two shuffles. Its inputs are the task outputs of the stages before it.
 
-Task state is stored in arrays. The volatile state is here, and the durable state is in :mod:`mrcore.scheduler.ledger`.
+A stage is *closed* while its tasks cannot start. It is *fetching* when they may start to fetch their inputs although
+some are still missing, and *open* when all inputs are available. A *complete* stage runs again if an output that is
+still needed is lost.
+
+The state of a stage's tasks is stored in arrays. :mod:`mrcore.scheduler.stage` holds the state that exists only in
+memory, and :mod:`mrcore.scheduler.ledger` holds the state that survives a crash.
 """
 
 from __future__ import annotations
@@ -27,14 +32,14 @@ TABLE = Table(
     [
         Row("closed", "inputs near", "fetching", "enough inputs are committed for its tasks to start fetching"),
         Row("closed", "inputs complete", "open", "all its inputs are committed, or it reads the job's input"),
-        Row("closed", "restored", "complete", "a previous coordinator had journaled all of its needed outputs"),
-        Row("fetching", "inputs complete", "open", "the last input is committed"),
-        Row("fetching", "input lost", "fetching", "another input has to be recomputed"),
+        Row("closed", "restored", "complete", "after a restart, the journal already has all its needed outputs"),
+        Row("fetching", "inputs complete", "open", "the stage's last missing input is committed"),
+        Row("fetching", "input lost", "fetching", "one more of the stage's inputs is lost and has to be recomputed"),
         Row("open", "input lost", "fetching", "an input that its tasks may still need has to be recomputed"),
         Row("open", "all committed", "complete", "every task has an output, or its output is no longer needed"),
-        Row("fetching", "all committed", "complete", "its tasks had already read the lost inputs"),
+        Row("fetching", "all committed", "complete", "all tasks finished, having read the inputs before the loss"),
         Row("complete", "output lost", "open", "a needed output is lost, and the stage's inputs are available"),
-        Row("complete", "output and input lost", "fetching", "the inputs have to be recomputed first"),
+        Row("complete", "output and input lost", "fetching", "a needed output is lost, and so is one of its inputs"),
     ],
 )
 CLOSED, FETCHING, OPEN, COMPLETE = map(TABLE.state, ("closed", "fetching", "open", "complete"))

@@ -1,8 +1,8 @@
-"""A task: one part of a stage, which needs one committed attempt.
+"""A task is one unit of a stage's work. It is done when one attempt to run it has been committed.
 
-Tasks are not objects, because there may be millions. A task's state is one byte in an array of its stage, and its other
-fields are at the same index in parallel arrays (:class:`mrcore.scheduler.stage.Stage`,
-:class:`mrcore.scheduler.stage_ledger.StageLedger`).
+A job may have millions of tasks, so the scheduler does not create an object for each. A task's state is one byte in an
+array that belongs to its stage. The task's other fields are at the same index in parallel arrays
+(:class:`mrcore.scheduler.stage.Stage`, :class:`mrcore.scheduler.stage_ledger.StageLedger`).
 """
 
 from __future__ import annotations
@@ -14,16 +14,16 @@ TABLE = Table(
     "pending",
     (),
     [
-        Row("pending", "started", "running", "it was assigned to a worker"),
-        Row("running", "speculated", "running", "a speculative attempt on another worker, because the first is slow"),
+        Row("pending", "started", "running", "the task was assigned to a worker"),
+        Row("running", "speculated", "running", "the first attempt is slow, so a second starts on another worker"),
         Row("running", "one attempt left", "running", "one of two attempts ended, and the other continues"),
-        Row("running", "requeued", "pending", "its last attempt ended for a reason that is not charged to the task"),
-        Row("running", "paused", "waiting", "its last attempt failed; it is retried after the back-off"),
-        Row("running", "committed", "committed", "an attempt's output is journaled"),
-        Row("waiting", "released", "pending", "the back-off has elapsed"),
-        Row("committed", "output lost", "pending", "its output is lost and still needed"),
-        Row("committed", "output lost unread", "vanished", "its output is lost but no longer needed"),
-        Row("vanished", "wanted", "pending", "a task that reads its output has to run again"),
+        Row("running", "requeued", "pending", "its last attempt ended for a reason that is not the task's fault"),
+        Row("running", "paused", "waiting", "its last attempt failed, so the task is retried after a back-off"),
+        Row("running", "committed", "committed", "the journal has recorded the output of one attempt"),
+        Row("waiting", "released", "pending", "the back-off after a failed attempt has elapsed"),
+        Row("committed", "output lost", "pending", "the task's output is lost and is still needed"),
+        Row("committed", "output lost unread", "vanished", "the task's output is lost, but nothing needs it"),
+        Row("vanished", "wanted", "pending", "another task has to run again, and needs this task's lost output"),
     ],
 )
 PENDING, RUNNING, WAITING, COMMITTED, VANISHED = map(

@@ -1,9 +1,12 @@
-"""The scheduler's view of a worker: a lease that heartbeats renew.
+"""The scheduler considers a worker alive while it holds a lease, which the worker's heartbeats renew.
 
-A worker has a name and a generation. Each time it connects, it registers and gets a new generation, after which
-messages with the old generation are ignored. This fences off a worker that was presumed dead and comes back. A worker
-that reconnects within its lease may continue its attempts (:mod:`mrcore.scheduler.resumption`); otherwise they are
-lost. The outputs on its disk belong to the name, not to a generation.
+A worker has a name and a generation number. Each time it connects, it registers and gets a higher generation, and the
+scheduler then ignores messages that carry the old generation. This fences off a worker that was presumed dead and comes
+back.
+
+A worker that reconnects before its lease expires may continue its running task attempts
+(:mod:`mrcore.scheduler.resumption`). Otherwise those attempts are lost. The task outputs on a worker's disk belong to
+its name, so they outlast a generation.
 """
 
 from __future__ import annotations
@@ -20,33 +23,33 @@ TABLE = Table(
     "live",
     ("lost", "replaced"),
     [
-        Row("live", "heard", "live", "a heartbeat: its lease is renewed"),
-        Row("live", "excluded", "avoided", "its attempts keep failing: it temporarily gets no new ones"),
-        Row("live", "drained", "draining", "it gets no new attempts, and finishes the running ones"),
-        Row("live", "silent", "lost", "no heartbeat within the lease"),
+        Row("live", "heard", "live", "a heartbeat arrived, and renews the worker's lease"),
+        Row("live", "excluded", "avoided", "its attempts keep failing, so it gets no further tasks for a while"),
+        Row("live", "drained", "draining", "the worker is to shut down, and only finishes its running attempts"),
+        Row("live", "silent", "lost", "no heartbeat arrived before the worker's lease expired"),
         Row("live", "ended", "absent", "its process exited or closed the connection; it may return with its disk"),
-        Row("live", "link lost", "suspended", "its connection broke: its attempts may continue; it gets no new ones"),
-        Row("live", "registered", "replaced", "it reconnected before its absence was detected"),
-        Row("avoided", "heard", "avoided", "its lease is renewed"),
+        Row("live", "link lost", "suspended", "its connection broke; its attempts may continue, but no more start"),
+        Row("live", "registered", "replaced", "the worker reconnected before its absence was detected"),
+        Row("avoided", "heard", "avoided", "a heartbeat arrived, and renews the worker's lease"),
         Row("avoided", "readmitted", "live", "the exclusion period is over, or no other worker is available"),
-        Row("avoided", "drained", "draining", "it finishes its running attempts"),
-        Row("avoided", "silent", "lost", "no heartbeat within the lease"),
-        Row("avoided", "ended", "absent", "its process exited or closed the connection"),
-        Row("avoided", "link lost", "suspended", "its connection broke"),
-        Row("avoided", "registered", "replaced", "it reconnected before its absence was detected"),
-        Row("draining", "heard", "draining", "its lease is renewed"),
-        Row("draining", "silent", "lost", "no heartbeat within the lease"),
-        Row("draining", "ended", "absent", "on request, or before its attempts finished"),
-        Row("draining", "link lost", "suspended", "its connection broke"),
-        Row("draining", "registered", "replaced", "it restarted, or has a new connection"),
-        Row("suspended", "heard", "suspended", "a zombie: it is told that its lease has expired"),
-        Row("suspended", "silent", "lost", "it did not reconnect within its lease"),
-        Row("suspended", "ended", "absent", "its parent reports that its process has exited"),
-        Row("suspended", "registered", "replaced", "it reconnected, and its attempts continue"),
-        Row("absent", "heard", "absent", "a zombie: it is told that its lease has expired"),
-        Row("absent", "silent", "lost", "it did not return within the lease: outputs without another copy are lost"),
-        Row("absent", "registered", "replaced", "it returned, and its outputs are available again"),
-        Row("lost", "heard", "lost", "a zombie: it is told that its lease has expired"),
+        Row("avoided", "drained", "draining", "the worker is to shut down, and only finishes its running attempts"),
+        Row("avoided", "silent", "lost", "no heartbeat arrived before the worker's lease expired"),
+        Row("avoided", "ended", "absent", "the worker's process exited or closed the connection"),
+        Row("avoided", "link lost", "suspended", "the worker's connection broke"),
+        Row("avoided", "registered", "replaced", "the worker reconnected before its absence was detected"),
+        Row("draining", "heard", "draining", "a heartbeat arrived, and renews the worker's lease"),
+        Row("draining", "silent", "lost", "no heartbeat arrived before the worker's lease expired"),
+        Row("draining", "ended", "absent", "the worker exited, as requested or before its attempts finished"),
+        Row("draining", "link lost", "suspended", "the worker's connection broke"),
+        Row("draining", "registered", "replaced", "the worker restarted or reconnected"),
+        Row("suspended", "heard", "suspended", "a stale heartbeat: the worker is told that its lease has expired"),
+        Row("suspended", "silent", "lost", "the worker did not reconnect before its lease expired"),
+        Row("suspended", "ended", "absent", "the worker's parent process reports that the worker has exited"),
+        Row("suspended", "registered", "replaced", "the worker reconnected, and its attempts continue"),
+        Row("absent", "heard", "absent", "a stale heartbeat: the worker is told that its lease has expired"),
+        Row("absent", "silent", "lost", "its lease expired, so outputs that have no copy elsewhere are lost"),
+        Row("absent", "registered", "replaced", "the worker returned, and its outputs are available again"),
+        Row("lost", "heard", "lost", "a stale heartbeat: the worker is told that its lease has expired"),
     ],
 )
 LIVE, AVOIDED, DRAINING, SUSPENDED, ABSENT, LOST = map(

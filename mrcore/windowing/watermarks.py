@@ -1,23 +1,30 @@
-"""Watermarks: the progress of event time in each partition of a stream, and in the whole stream.
+"""Watermarks track the progress of event time in each partition of a stream, and in the whole stream.
 
-A partition is an ordered part of the input, such as one file. Its watermark says that no more events up to that time
-are expected. It depends only on the partition's events (Akidau et al., *The Dataflow Model*, VLDB 2015, section 2.3):
-it trails the greatest event time by the out-of-orderness bound (``disorder``), plus one microsecond.
+A partition is an ordered part of the input, such as one file. Its watermark is the time up to which no more events are
+expected from it. The watermark depends only on the partition's own events (Akidau et al., *The Dataflow Model*, VLDB
+2015, section 2.3). It trails the greatest event time by the out-of-orderness bound (``disorder``) plus one microsecond.
+For example, with a bound of 5 seconds, an event at 12:00:10 moves the watermark to just before 12:00:05.
 
-The stream's watermark is the minimum over its partitions, and windows close when it passes their end. An event is late
-relative to the watermark of its own partition, so the order in which partitions are read does not matter.
+The stream's watermark is the minimum of its partitions' watermarks, and a window closes when that minimum passes the
+window's end. Whether an event is late depends on the watermark of its own partition, so the order in which partitions
+are read does not matter.
 
-- Watermarks advance with each row. Otherwise results would depend on the size of batches.
-- A large jump in time needs a second row to confirm it, because one outlier would make all other rows late. Dropping
-  outliers would fail after a quiet period, when every row is far ahead.
-- Rows beyond the wall clock plus ``max_ahead`` do not advance time, because a host with a wrong clock writes many rows.
-  The journal records this horizon for a replay.
-- Rows that are filtered out before ``with_time`` do not advance the watermark, so that lateness is the same as in a
-  batch job. They do keep their partition from blocking others.
-- A file in a directory stops holding back windows once it has no writer, or it would block them for ever. Logs that are
-  named explicitly are waited for.
-- If all partitions are idle, time follows the wall clock with ``idle=``, so that the last windows close. With
-  ``exclude_idle=``, it stays at their greatest watermark. Such results depend on timing.
+Watermarks advance by these rules:
+
+- A watermark advances with each row. If it advanced once per batch of rows, results would depend on the batch size.
+- A large jump in event time moves the watermark only when a second row confirms it. Otherwise, one row with a wrong
+  timestamp would make all other rows late. Simply dropping such outliers would not work, because after a quiet period
+  every row is far ahead.
+- A row that is more than ``max_ahead`` ahead of the wall clock does not advance the watermark. This guards against a
+  host with a wrong clock, whose many rows would confirm each other. The journal records the cutoff time, so that a
+  replay after a crash makes the same decisions.
+- Rows that are filtered out before ``with_time`` do not advance the watermark, so the same rows are late as in a batch
+  job. They do show that their partition is making progress, so it does not hold back the other partitions.
+- A file in a followed directory stops holding back the stream's watermark once no process is writing it. Otherwise it
+  would keep windows open for ever. The stream does keep waiting for a log file that was named explicitly.
+- If all partitions are idle and ``idle=`` is set, the stream's watermark follows the wall clock, so that the last
+  windows close. With ``exclude_idle=``, it stays at the greatest watermark of any partition. In both cases, the results
+  depend on timing.
 """
 
 from __future__ import annotations
@@ -34,15 +41,15 @@ TABLE = Table(
     "waiting",
     ("finished",),
     [
-        Row("waiting", "advanced", "active", "its first events arrived"),
-        Row("waiting", "rested", "idle", "it is fully read, and no event arrived within the idle timeout"),
-        Row("waiting", "ended", "finished", "it ended without events"),
+        Row("waiting", "advanced", "active", "the partition's first events arrived"),
+        Row("waiting", "rested", "idle", "all its data is read, and no event arrived within the idle timeout"),
+        Row("waiting", "ended", "finished", "the partition ended without any events"),
         Row("active", "advanced", "active", "more events arrived"),
-        Row("active", "rested", "idle", "it is fully read, and no event arrived within the idle timeout"),
-        Row("active", "ended", "finished", "no more events will arrive"),
-        Row("idle", "advanced", "active", "events arrived again; those behind the global watermark may be late"),
-        Row("idle", "rested", "idle", "still no events"),
-        Row("idle", "ended", "finished", "no more events will arrive"),
+        Row("active", "rested", "idle", "all its data is read, and no event arrived within the idle timeout"),
+        Row("active", "ended", "finished", "the partition has ended, so no more events will arrive"),
+        Row("idle", "advanced", "active", "events arrived again; any older than the stream's watermark may be late"),
+        Row("idle", "rested", "idle", "the partition still has no further events"),
+        Row("idle", "ended", "finished", "the partition has ended, so no more events will arrive"),
     ],
 )
 IDLE, FINISHED = map(TABLE.state, ("idle", "finished"))

@@ -55,6 +55,6 @@ def test_a_page_has_every_row_and_no_markup_of_docstrings() -> None:
     assert page.startswith("# States of a door\n\nA door: of `house.Wall`.\n\nIt has a `lock`.\n\n")
     for row in DOOR.rows:
         assert row.why in page
-    assert "| shut | pushed | the same | it opens the other way |\n" in page
+    assert "| shut | pushed | stays shut | it opens the other way |\n" in page
     assert "`house/door.py`" in page
     assert "Initial state: open. Final states: bricked up." in page

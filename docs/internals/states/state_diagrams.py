@@ -63,16 +63,17 @@ def draw_page(table: Table, path: str, introduction: str) -> str:
     Args:
         table: to be drawn.
         path: of the file that has it.
-        introduction: a docstring, its first paragraph ``Name: what it is``; roles become plain code.
+        introduction: a docstring, whose first paragraph says what the thing is; roles become plain code.
     """
     final = ", ".join(table.final) if table.final else "none"
     parts = [
         f"# States of {_article(table.name)} {table.name}",
         _plain(introduction),
-        f"Generated from the table in `{path}` by `docs/internals/states/make.py`.\n"
+        "## Transitions",
         f"Initial state: {table.initial}. Final states: {final}.",
         f"![The states of {_article(table.name)} {table.name}, and the events that change them]({table.name}.svg)",
-        "\n".join(["| state | event | next | why |", "|---|---|---|---|", *map(_line, table.rows)]),
+        "\n".join(["| State | Event | Next state | What happened |", "|---|---|---|---|", *map(_line, table.rows)]),
+        f"`docs/internals/states/make.py` generates this page from `{path}`.",
     ]
     return "\n\n".join(parts) + "\n"
 
@@ -109,7 +110,7 @@ def graph_of(svg: str) -> str:
 
 
 def _line(row: Row) -> str:
-    target = "the same" if row.target == row.source else row.target
+    target = f"stays {row.target}" if row.target == row.source else row.target
     return f"| {row.source} | {row.event} | {target} | {row.why} |"
 
 

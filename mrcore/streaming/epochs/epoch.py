@@ -1,8 +1,13 @@
-"""An epoch: a micro-batch of all rows that arrived since the previous one.
+"""An epoch is a micro-batch of a stream: all the rows that arrived since the previous epoch.
 
-Workers read until the coordinator asks for their source offsets (the *cut*). They then wait until the epoch's output is
-published, or in flight to a server. Only one epoch is in flight, so a slow sink causes backpressure. An epoch that is
-replayed after a failure takes the same transitions.
+Workers read input until the coordinator ends the epoch by asking how far they have read. These source offsets are
+called the *cut*. The workers then *stage* the epoch's output, in files that readers cannot see yet. They wait until the
+output is published, or is in flight to the sink's server.
+
+Only one epoch can be in flight to a sink at a time, so a slow sink slows down the reading of input (backpressure).
+
+If a worker dies, all workers restart from the last checkpoint and replay the epochs after it. A replayed epoch goes
+through the same states as any other.
 """
 
 from __future__ import annotations
@@ -14,20 +19,20 @@ TABLE = Table(
     "reading",
     ("ended",),
     [
-        Row("reading", "due", "cutting", "output or a checkpoint is due: workers pause between two rows"),
-        Row("cutting", "cut", "closing", "all workers reported their source offsets: closed windows emit their rows"),
-        Row("closing", "staged", "published", "the rows are staged, journaled, and published or in flight"),
-        Row("closing", "blocked", "queued", "the rows are staged, but the previous epoch is still in flight"),
-        Row("queued", "staged", "published", "that epoch is published, so this one follows"),
+        Row("reading", "due", "cutting", "output or a checkpoint is due, so the workers pause between two rows"),
+        Row("cutting", "cut", "closing", "all workers reported how far they read; closed windows emit their rows"),
+        Row("closing", "staged", "published", "the output is written, journaled, and published or being sent"),
+        Row("closing", "blocked", "queued", "the output is written, but the previous epoch is still being sent"),
+        Row("queued", "staged", "published", "the previous epoch has been published, so this epoch follows"),
         Row("published", "passed", "reading", "the next epoch starts; a checkpoint may be written meanwhile"),
-        Row("published", "held", "sealing", "the stream is stopping or rebalancing keys: all wait for a checkpoint"),
-        Row("published", "stopped", "ended", "the stream was drained"),
-        Row("sealing", "sealed", "reading", "the journal is reset; the next epoch starts"),
-        Row("sealing", "stopped", "ended", "the stream can resume from here later"),
-        Row("reading", "lost", "reading", "a worker died: all workers restart from the last checkpoint"),
-        Row("cutting", "lost", "reading", "the same; an epoch that is not in the journal gets new source offsets"),
-        Row("closing", "lost", "reading", "the same; staged output is never visible"),
-        Row("sealing", "lost", "reading", "the same; the epoch is in the journal, so it is replayed exactly"),
+        Row("published", "held", "sealing", "workers wait for a checkpoint, to stop the stream or rebalance keys"),
+        Row("published", "stopped", "ended", "the stream was drained, which ends it permanently"),
+        Row("sealing", "sealed", "reading", "the checkpoint is complete: the journal is reset, and reading resumes"),
+        Row("sealing", "stopped", "ended", "the stream stops, and can later resume from this checkpoint"),
+        Row("reading", "lost", "reading", "a worker died, so all workers restart from the last checkpoint"),
+        Row("cutting", "lost", "reading", "a worker died; unless journaled, the epoch may end at other offsets"),
+        Row("closing", "lost", "reading", "a worker died; readers never see the epoch's unpublished output"),
+        Row("sealing", "lost", "reading", "a worker died; the epoch is in the journal, so it is replayed exactly"),
     ],
 )
 READING, CUTTING, CLOSING, PUBLISHED, SEALING, ENDED = map(
