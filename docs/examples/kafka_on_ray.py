@@ -1,6 +1,6 @@
 """Counts the clicks of each user per minute, from Kafka to Kafka, in several streams that outlive their machines.
 
-    pip install 'mrcore[kafka,stores]' ray
+    pip install '.[kafka,stores,ray]'  # in a checkout of mrcore
     ray job submit --working-dir . -- python kafka_on_ray.py broker:9092 clicks counts s3://bucket/clicks \
         --partitions 12 --streams 3
 

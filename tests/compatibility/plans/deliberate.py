@@ -1,6 +1,6 @@
 """The differences from 0.10.0 that are meant. Each is as narrow as it can be, and has its reason.
 
-A corrected result or default also needs a row in ``docs/reference/compatibility.md``.
+A corrected result or default also needs an entry in ``docs/reference/compatibility.md``.
 """
 
 import re
