@@ -37,6 +37,7 @@ class BuiltPage(HTMLParser):
     def __init__(self, html: str) -> None:
         super().__init__()
         self.anchors: set[str] = set()
+        self.keywords = ""  # from the metadata at the top of the Markdown file
         self.links: list[str] = []
         self.resources: list[str] = []  # what a browser loads without a click
         self.link_texts: list[tuple[str, str]] = []  # URL and text
@@ -57,6 +58,8 @@ class BuiltPage(HTMLParser):
         if "href" in attributes:
             urls = self.resources if attributes.get("rel") in LOADING_LINKS else self.links
             urls.append(attributes["href"])
+        if tag == "meta" and attributes.get("name") == "keywords":
+            self.keywords = attributes["content"]
         if tag == "article":
             self._in_article = True
         elif self._in_article:

@@ -124,7 +124,7 @@ def link_problems(pages: Mapping[str, BuiltPage], site: Path) -> Iterator[str]:
 
 
 def write_search_text(pages: Mapping[str, BuiltPage], file: Path) -> None:
-    """Writes the sections of all pages, and the words with which other pages link to each.
+    """Writes the keywords and sections of all pages, and the words with which other pages link to each.
 
     The file is a script and not JSON, because a page that is opened from the disk may not fetch anything else.
     """
@@ -135,7 +135,12 @@ def write_search_text(pages: Mapping[str, BuiltPage], file: Path) -> None:
             if target in pages and target != path and not urlsplit(url).netloc:
                 link_texts[target].add(text)
     entries = [
-        {"path": path, "linkTexts": sorted(link_texts[path]), "sections": [each.as_json() for each in page.sections]}
+        {
+            "path": path,
+            "keywords": page.keywords,
+            "linkTexts": sorted(link_texts[path]),
+            "sections": [section.as_json() for section in page.sections],
+        }
         for path, page in pages.items()
     ]
     file.write_text(f"globalThis.searchText = {json.dumps(entries, separators=(',', ':'))};\n", encoding="utf-8")

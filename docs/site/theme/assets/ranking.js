@@ -2,7 +2,7 @@
 //
 // A page need not have every word. It is scored by BM25F (Robertson and Zaragoza, "The Probabilistic Relevance
 // Framework: BM25 and Beyond", 2009), once as a whole and once by its best section. No topic is tied to a page here:
-// if a question finds the wrong one, give the right one a heading in the reader's words.
+// if a question finds the wrong one, add the reader's words to `keywords` in the right one's metadata.
 "use strict";
 
 globalThis.ranking = (() => {
@@ -10,6 +10,7 @@ globalThis.ranking = (() => {
   const PARTS = [
     ["index.html", "Home", 0.5],
     ["getting-started", "Getting started", 1],
+    ["tutorial", "Tutorial", 0.9],
     ["guides/", "Guide", 1],
     ["operations/", "Operations", 1],
     ["benchmarks", "Benchmarks", 1],
@@ -30,6 +31,7 @@ globalThis.ranking = (() => {
   // For each field: what a word in it counts, and how far a long field dilutes its words (BM25's b).
   const PAGE_FIELDS = {
     title: [8, 0.5],
+    keywords: [6, 0.3],
     lead: [2, 0.5],
     headings: [2, 0.5],
     linkTexts: [5, 0.4],
@@ -176,23 +178,26 @@ globalThis.ranking = (() => {
     constructor(pages) {
       const pageDocuments = [];
       const sectionDocuments = [];
-      this.pages = pages.map(({ path, linkTexts, sections }) => {
+      this.pages = pages.map(({ path, keywords, linkTexts, sections }) => {
         const title = termsOf(sections[0].heading);
         const documents = sections.map(({ heading, prose, code }) => (
           { title, heading: termsOf(heading), prose: termsOf(prose), code: termsOf(code) }
         ));
         pageDocuments.push({
           title,
+          keywords: termsOf(keywords),
           lead: termsOf(sections[0].prose.split(" ", LEAD_WORDS).join(" ")),
           headings: documents.slice(1).flatMap(each => each.heading),
           linkTexts: linkTexts.flatMap(termsOf),
           prose: documents.flatMap(each => each.prose),
           code: documents.flatMap(each => each.code),
         });
+        // Each keyword counts like a heading that leads to the top of the page.
+        const aliases = keywords ? keywords.split(",") : [];
         const firstSection = sectionDocuments.length;
-        sectionDocuments.push(...documents);
+        sectionDocuments.push(...documents, ...aliases.map(alias => ({ title, heading: termsOf(alias), prose: [], code: [] })));
         const [, part, weight] = PARTS.find(([prefix]) => path.startsWith(prefix));
-        return { path, part, weight, sections, firstSection };
+        return { path, part, weight, sections: [...sections, ...aliases.map(() => sections[0])], firstSection };
       });
       this.byPage = new Documents(pageDocuments, PAGE_FIELDS);
       this.bySection = new Documents(sectionDocuments, SECTION_FIELDS);
