@@ -18,6 +18,12 @@ def record(event, arguments):
         os.write(LOG, f"{os.getpid()} {arguments[0] if event == 'import' else event}\\n".encode())
 
 
+def wait_longer_for_clones(event, _):
+    # On a busy machine, a job would stop waiting and spawn workers. Importing the pool earlier would delay the fork.
+    if event in ("os.fork", "os.posix_spawn") and (pool := sys.modules.get("mrcore.executors.local.pool")):
+        pool.CLONES_S = 60
+
+
 def count():
     mr.read_text("text").words().count().top(1).write_tsv("top.tsv", executor=mr.Local(2), split="1KiB", overwrite=True)
     assert open("top.tsv").read().split() == ["be", "2000"]
@@ -41,6 +47,7 @@ def kill(pids):
 
 
 sys.addaudithook(record)
+sys.addaudithook(wait_longer_for_clones)
 import mrcore as mr
 from mrcore import resources
 
