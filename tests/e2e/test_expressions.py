@@ -4,6 +4,7 @@ import datetime
 import json
 import math
 import random
+from decimal import Decimal
 
 import pytest
 
@@ -163,3 +164,10 @@ def test_time_expressions_work_on_untyped_rows(tmp_path):
     assert read.map(dict).select(**made).collect(mr.Inline()) == wanted
     with pytest.raises(mr.MrcoreError, match="date"):
         read.map(lambda row: {**row, "day": [1]}).select(x=day + at).collect(mr.Inline())
+
+
+@pytest.mark.parametrize(("left", "right"), [(int, Decimal), (Decimal, int), (Decimal, Decimal)])
+def test_a_remainder_in_untyped_rows_has_the_sign_of_the_divisor(tmp_path, left, right):
+    (tmp_path / "in.csv").write_text("a,b\n-7,2\n7,-2\n-7,-2\n7,2\n")
+    rows = mr.read_csv(tmp_path / "in.csv").map(lambda row: {"a": left(row["a"]), "b": right(row["b"])})
+    assert [row["rest"] for row in rows.select(rest=a % b).collect(mr.Inline())] == [1, -1, -1, 1]

@@ -347,7 +347,7 @@ def _floor(a: Any, b: Any) -> Any:
 
 def _remainder(a: Any, b: Any) -> Any:
     """Returns the remainder of floor division, also for decimals."""
-    return a % b if type(a) is not Decimal else a - b * _floor(a, b)
+    return a % b if Decimal not in (type(a), type(b)) else a - b * _floor(a, b)
 
 
 def _time_converter(kind: str) -> Callable[[Any], Any]:
