@@ -51,7 +51,7 @@ def _value_of(value: Any, column: Column) -> Any:
     python_types = _PYTHON_TYPES.get(column.type, (decimal.Decimal, int))
     is_invalid = isinstance(value, bool) and column.type not in ("bool", "json")
     is_invalid |= isinstance(value, datetime.datetime) and column.type == "date"
-    is_invalid |= column.type == "int" and isinstance(value, int) and abs(value) > INT_MAX
+    is_invalid |= column.type == "int" and isinstance(value, int) and not -INT_MAX - 1 <= value <= INT_MAX
     if value is None or (isinstance(value, python_types) and not is_invalid):
         return float(value) if isinstance(value, int) and column.type == "float" else value
     raise UsageError(f"push() got a row with {column.name}={value!r}: the column is of type {column.type}")

@@ -65,3 +65,13 @@ def test_one_join_feeds_a_grouping_sink_and_a_row_sink(tmp_path, sides):
     both = mr.run([groups.collect(run=False), joined.write_csv(tmp_path / "rows", run=False)], executor=mr.Local(2))
     assert both[0].elements == groups.collect(mr.Inline())
     assert sum(row["n"] for row in both[0].elements) == both[1].counters["records_out"]
+
+
+def test_an_aggregate_of_untyped_rows_may_be_the_smallest_int64(tmp_path):
+    smallest = -(2**63)
+    (tmp_path / "in.csv").write_text(f"k,v\n1,{smallest}\n1,0\n2,-1\n")
+    rows = mr.read_csv(tmp_path / "in.csv")
+    groups = rows.map(dict).group_by("k").agg(least=mr.min("v"), total=mr.sum("v"))
+    assert {"k": 1, "least": smallest, "total": smallest} in groups.collect(mr.Inline())
+    with pytest.raises(mr.MrcoreError, match="overflowed int64"):
+        rows.map(lambda row: row | {"k": 1}).group_by("k").agg(total=mr.sum("v")).collect(mr.Inline())

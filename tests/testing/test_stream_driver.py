@@ -329,3 +329,15 @@ def test_changes_are_those_since_the_last_call(before):
     driver.push({"user": "bob", "v": 5})
     driver.finish()
     assert driver.rows() == [{"user": "bob", "total": 7}]
+
+
+def test_an_int_column_takes_the_whole_range_of_int64():
+    source = mr.testing.stream_source(columns=COLUMNS).with_time("ts", unit="ms", disorder="5ms")
+    driver = mr.testing.StreamDriver(source.window(WINDOWS[0]).group_by("user").agg(low=mr.min("v"), high=mr.max("v")))
+    for value in (-(2**63), 2**63 - 1):
+        driver.push({"ts": 1, "v": value})
+    for value in (-(2**63) - 1, 2**63):
+        with pytest.raises(mr.UsageError, match="the column is of type int"):
+            driver.push({"ts": 1, "v": value})
+    driver.finish()
+    assert [(row["low"], row["high"]) for row in driver.rows()] == [(-(2**63), 2**63 - 1)]

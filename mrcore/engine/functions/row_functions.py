@@ -337,7 +337,7 @@ class RowOfGroup(Several):
             stored = [value for state in partials for value in state[index]]
             result = aggregator.result(stored) if stored else aggregate.definition.empty_result()
             row[aggregate.name] = result
-            overflows = (type(result) is int and abs(result) > INT_MAX) or (
+            overflows = (type(result) is int and not -INT_MAX - 1 <= result <= INT_MAX) or (
                 type(result) is Decimal and not counted(result)
             )
             if overflows and aggregate.column not in self.wide:
