@@ -92,3 +92,17 @@ class Job(mr.MapReduce):
         for line in (b"INFO|root|saw b'a'\n", b"WARNING|apart|too\n", b"ERROR|reduces|said\n", b"not said")
     ] == [1, 1, 1, 0]
     assert (shell.folder / "mine.log").read_text() == "too\n"
+
+
+def test_the_import_function_of_a_job_takes_keywords(shell):
+    shell.write("queue.py", b"jobs = [1]\n")
+    shell.write(
+        "job.py",
+        b"import mrcore as mr\n"
+        b"own = __import__('queue', globals=globals(), locals={}, fromlist=['jobs'], level=0)\n"
+        b"standard = __import__(name='json', globals=globals(), locals={})\n"
+        b"assert standard.dumps(own.jobs) == '[1]'\n"
+        b"def job(inputs):\n    return mr.read_text(inputs).words().count()\n",
+    )
+    done = shell.run("run", "job.py:job", shell.write("in", b"a\n"), "-j", "0")
+    assert (done.status, done.err, done.out) == (0, b"", b"a\t1\n")

@@ -86,16 +86,16 @@ class _Import:
     def __call__(
         self,
         name: str,
-        caller_globals: Mapping[str, Any] | None = None,
-        caller_locals: Any = None,
+        globals: Mapping[str, Any] | None = None,  # noqa: A002 - callers may use the keywords of the built-in
+        locals: Any = None,  # noqa: A002
         fromlist: Sequence[str] | None = (),
         level: int = 0,
     ) -> Any:
         top = name.partition(".")[0]
         if level or top not in self._names:
-            return builtins.__import__(name, caller_globals, caller_locals, fromlist or (), level)
+            return builtins.__import__(name, globals, locals, fromlist or (), level)
         module = importlib.import_module(f"{PACKAGE}.{name}")
         if not fromlist:
             return sys.modules[f"{PACKAGE}.{top}"]
         # `from package import module` must load the submodule, so call the built-in with the name inside PACKAGE.
-        return builtins.__import__(module.__name__, caller_globals, caller_locals, fromlist, 0)
+        return builtins.__import__(module.__name__, globals, locals, fromlist, 0)
