@@ -92,7 +92,8 @@ class ServedJob:
         from mrcore.storage.filesystem.small_files import read_beginning
 
         path = os.path.join(os.path.dirname(job.partition(".py:")[0]), LIBRARIES_FILE)
-        with contextlib.suppress(msgspec.DecodeError):  # a different client may have built the bundle
+        # A different client may have built the bundle.
+        with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError, RecursionError):
             submitted_libraries = msgspec.json.decode(
                 read_beginning(os.fsencode(path), 1 << 20) or b"[]", type=list[Library]
             )

@@ -8,8 +8,6 @@ import uuid
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
-import msgspec
-
 from mrcore import errors
 from mrcore.base.ids import parse_attempt
 from mrcore.base.urls import is_url
@@ -151,7 +149,7 @@ class ServedHandle(JobHandle[Any]):
                 if kind == "deleted":
                     raise UsageError(f"no job {shown(self._id)}: deleted or unknown: see 'mrcore jobs list'")
                 if kind == "job":
-                    yield (job := msgspec.json.decode(data, type=Job))
+                    yield (job := self._requests.decode(data, Job))
                     if job.state not in LIVE:
                         return
 

@@ -98,9 +98,13 @@ class Requests:
             with self._catch_retryable_errors(), self._open(method, path, body, headers) as response:
                 data = response.read()
                 break
+        return self.decode(data or b"null", kind)
+
+    def decode(self, data: bytes, kind: type[T]) -> T:
+        """Decodes a response or an event as ``kind``. Raises ProtocolError if it is malformed."""
         try:
-            return msgspec.json.decode(data or b"null", type=kind)
-        except msgspec.MsgspecError as error:
+            return msgspec.json.decode(data, type=kind)
+        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
             raise ProtocolError(f"not a response from mrcore: {self.url}: {error}: check the URL") from error
 
     def pieces(self, path: str) -> Iterator[bytes]:
@@ -210,7 +214,7 @@ class Requests:
         """Returns the exception for an HTTP error response. ``size`` is the length of the request body."""
         try:
             problem = msgspec.json.decode(response.read(PIECE_BYTES), type=Problem)
-        except (msgspec.MsgspecError, ValueError, *_LOST):
+        except (msgspec.MsgspecError, ValueError, RecursionError, *_LOST):
             return _proxy_error(self.url, response, size)
         if problem.status == 503 or (problem.code == "rate" and response.getheader("Retry-After") == "1"):
             return _RetryableError(shown(problem.detail))

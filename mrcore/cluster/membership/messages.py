@@ -66,5 +66,5 @@ def decode(payload: bytes) -> Message:
         raise ProtocolError(f"a membership message has {len(payload):,} bytes: the limit is {MESSAGE_BYTES_MAX:,}")
     try:
         return _decode(payload)
-    except msgspec.MsgspecError as error:
+    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise ProtocolError(f"invalid membership message: {error}") from None

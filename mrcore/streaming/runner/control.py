@@ -183,7 +183,7 @@ class StreamControl:
         line = peer.recv(REQUEST_BYTES_MAX)  # a message this small arrives in one piece
         try:
             request = msgspec.json.decode(line, type=Request)
-        except msgspec.MsgspecError as error:
+        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
             _send(peer, {"error": f"invalid request: {error}"})
             return False
         if request.ask in ("status", "view"):
@@ -333,7 +333,7 @@ def _connect(state: bytes) -> socket.socket | None:
 def _decode(answer: bytes, kind: type[T]) -> T:
     try:
         return msgspec.json.decode(answer, type=kind)
-    except msgspec.MsgspecError as error:
+    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         text = answer[:100].decode(errors="backslashreplace")
         raise ProtocolError(f"invalid response: {shown(text)}: is the stream run by another mrcore release?") from error
 

@@ -216,3 +216,11 @@ def test_peers_learn_the_address_of_a_member_that_greets_or_moves():
     moved = [payload for address, payload in one.move("@there", 10**9)[1:] if address == "@new"]
     other.receive(moved[0], 0)
     assert other.members["me"] == Member("me", 1, ALIVE, "@there")
+
+
+def test_invalid_utf8_and_deep_nesting_are_protocol_errors():
+    invalid_text = message().replace(b"@peer", b"@pee\xff")
+    nested_extra_field = b"\x97" + message()[1:] + b"\x91" * 1100
+    for payload in (invalid_text, nested_extra_field):
+        with pytest.raises(ProtocolError, match="invalid membership message"):
+            decode(payload)

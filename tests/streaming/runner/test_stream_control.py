@@ -41,7 +41,14 @@ def asked(state, line):
 
 def test_the_control_socket_answers_json_lines_and_reports_invalid_requests(stream, tmp_path):
     assert msgspec.json.decode(asked(tmp_path / STATE, b'{"ask": "status"}\n'))["state"] == "running"
-    for line in (b"\xff\n", b'{"ask": "dance"}\n', b'{"ask": "sta', b"[" * 4000):
+    for line in (
+        b"\xff\n",
+        b'{"ask": "dance"}\n',
+        b'{"ask": "sta',
+        b"[" * 4000,
+        b'{"ask": "\xff"}',
+        b'{"x":' + b"[" * 4000,
+    ):
         assert msgspec.json.decode(asked(tmp_path / STATE, line))["error"].startswith("invalid request: ")
 
 
