@@ -59,7 +59,10 @@ def run_grouped_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         return msgspec.structs.replace(group_result, bytes_in=write_result.bytes_in, records_in=write_result.records_in)
     finally:
         if os.path.exists(path):
+            size = os.path.getsize(path)
             os.unlink(path)
+            if env.disk is not None:
+                env.disk.give(size)
 
 
 def _group_natively(
