@@ -69,7 +69,7 @@ _PASSES = {
 """The pass functions that are defined in their steps' modules. Each takes the scan and is imported on demand."""
 # The maximum size of the cache with which a dedup task drops repeated lines or paragraphs.
 _REPEAT_CACHE_MAX = 64 << 20
-_OR_SKIP = "or skip it with --skip-bad (skip_bad=)"
+_OR_SKIP = "or skip it with --skip-bad N (skip_bad=N)"
 
 
 class Scan:

@@ -167,3 +167,15 @@ def test_the_list_replaces_no_input(shell):
     done = shell.run(*WHAT, "--skipped", "x.csv", "x.csv")
     assert done.failed(4, "input file is output file: x.csv: choose another location with --skipped")
     assert shell.run(*WHAT, "--skipped", "none/x", "x.csv").failed(4, "cannot write: none/x")
+
+
+@pytest.mark.parametrize(
+    ("verb", "name", "text"),
+    [
+        ("convert", "x.csv", b"a,b\n1,2\n3\n"),
+        ("convert", "x.jsonl", b'{"text": "a"}\n{"text"\n'),
+        ("mask", "x.jsonl", b'{"text": "a"}\n{"text"\n'),
+    ],
+)
+def test_the_remedy_shows_that_skip_bad_takes_a_number(shell, verb, name, text):
+    assert b"with --skip-bad N" in shell.run(verb, "-j", "0", shell.write(name, text)).err

@@ -36,7 +36,7 @@ _READER_REWRITES = {
     r"(?<!\S)metadata=True": "--metadata",
     r"\breader_schema=('[^']*')?": lambda match: f"--avro-schema {match[1] or ''}".rstrip(),
     r"(?<!\S)follow=True": "--follow",
-    r"(?<=--skip-bad) \(skip_bad=\)": "",
+    r"(?<=--skip-bad N) \(skip_bad=N\)": "",
     r",? or pass a function as decode=": "",
     r"\. If the reader has a schema=, state the type there": "",
     r"\bthe reader's format\b": "--format",

@@ -73,7 +73,7 @@ class CsvRows:
         self.names: tuple[str, ...] = ()
         self._fields = 0  # the number of fields per row in the file that was opened last
         # Streams add their own instructions for skipping.
-        self._or_skip = "or skip the row" + (" with --skip-bad" if source.spans else "")
+        self._or_skip = "or skip the row" + (" with --skip-bad N" if source.spans else "")
 
     def open(self, fd: int, path: bytes, *, may_grow: bool = False) -> tuple[CsvReader, int] | None:
         """Returns a parser for the file and the offset of its first row, or None if the file has no header yet.

@@ -70,7 +70,7 @@ class JsonRows:
         self._memory = memory
         self._path = b""
         # Streams add their own instructions for skipping.
-        self._or_skip = "; or skip it with --skip-bad (skip_bad=)" if source.spans else ""
+        self._or_skip = "; or skip it with --skip-bad N (skip_bad=N)" if source.spans else ""
         columns = (*source.columns, Column("", "json")) if source.whole else source.columns
         types = [column.type for column in columns]
         self.columns = Columns(types, json_decoder(source.form.nulls), formats_of(columns, source.form))

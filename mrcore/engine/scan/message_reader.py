@@ -184,7 +184,7 @@ class MessageReader:
             self._url, self._messages.offsets[index], value[:TEXT_BYTES], column, reason
         )
         if self.skipped >= self._source.skips:
-            raise BadRecordError(f"{error_of(dead_letter)}; or skip it with --skip-bad (skip_bad=)")
+            raise BadRecordError(f"{error_of(dead_letter)}; or skip it with --skip-bad N (skip_bad=N)")
         self.skipped += 1
         if self._log is not None and not self._log.is_full:
             self._log.add(dead_letter)
