@@ -82,6 +82,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def _preserve_number_text(rows: Node, arguments: argparse.Namespace) -> Node:
     """Returns the plan to write. From CSV to CSV or TSV, numbers keep their original text, such as ``1.50``."""
+    from mrcore.base.notes import rewritten_notes
     from mrcore.plan.rewrite.number_spellings import with_spellings
     from mrcore.runtime.sinks.names import target_of
     from mrcore.runtime.sinks.spelling import COMMAND
@@ -89,14 +90,15 @@ def _preserve_number_text(rows: Node, arguments: argparse.Namespace) -> Node:
     if names_server(arguments.output, *arguments.paths):
         return rows
     resolve_dash_output(arguments)
-    target = target_of(
-        os.fsencode(arguments.output or ""),
-        COMMAND,
-        single=arguments.single,
-        resume=arguments.resume,
-        compression=arguments.output_compression,
-        is_partitioned=bool(arguments.partition_by),
-    )
+    with rewritten_notes(lambda _: ""):  # run_native() resolves the output again, and prints the notes
+        target = target_of(
+            os.fsencode(arguments.output or ""),
+            COMMAND,
+            single=arguments.single,
+            resume=arguments.resume,
+            compression=arguments.output_compression,
+            is_partitioned=bool(arguments.partition_by),
+        )
     if (arguments.to or target.format or "csv") not in ("csv", "tsv", "tabs"):
         return rows
     return with_spellings(rows, checks_values=bool(arguments.skip_bad), folders=arguments.partition_by)

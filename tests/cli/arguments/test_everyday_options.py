@@ -110,3 +110,8 @@ def test_a_name_that_promises_another_format_gets_a_note(tmp_path, capsys):
 
 def test_a_limit_on_the_size_of_files_is_no_full_disk():
     assert "file too large: out: raise the limit" in str(write_error(b"out", OSError(errno.EFBIG, "")))
+
+
+def test_convert_prints_a_note_about_the_output_name_once(shell):
+    done = shell.run("convert", "-o", "y.xlsx", shell.write("x.csv", b"a,b\n1,2\n"))
+    assert done.err.count(b"mrcore writes no .xlsx files") == 1
