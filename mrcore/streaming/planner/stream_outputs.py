@@ -26,11 +26,15 @@ if TYPE_CHECKING:
 
 def check_end(end: Node, *, needs_rows: bool = True) -> Write:
     """Returns an output's write node, or raises ``UsageError`` if streams do not support it."""
-    is_written = isinstance(end, Write) and not end.single and not end.folders and not end.partitions
-    if not isinstance(end, Write) or not is_written or (needs_rows and end.format not in (*ROW_FORMATS, *OF_OBJECTS)):
+    if not isinstance(end, Write) or end.single or end.folders or end.partitions:
         raise UsageError(
             "a stream must be written with write_csv(), write_tsv(), write_jsonl(), write_parquet() or write_ipc(), to "
             "a directory without partition_by"
+        )
+    if needs_rows and end.format not in (*ROW_FORMATS, *OF_OBJECTS):
+        raise UsageError(
+            f"cannot write this stream as {end.format} lines without columns: use write_jsonl() (--format jsonl), or "
+            "declare the columns with named() and write CSV or TSV"
         )
     return end
 

@@ -224,3 +224,9 @@ def test_show_reports_why_a_stream_failed(folder):
 def test_list_is_empty_where_no_stream_ran(folder):
     (note,) = folder.run("stream", "list").err.splitlines()
     assert b"no streams" in note
+
+
+def test_a_stream_that_ends_in_a_function_is_told_to_write_jsonl(folder):
+    folder.write("job.py", JOB + b"def mapped(inputs): return clicks(inputs).map(dict)\n")
+    done = folder.run("stream", "run", "job.py:mapped", *RUN[3:])
+    assert done.status == 2 and b"--format jsonl" in done.err, done.err
