@@ -11,6 +11,7 @@ import pytest
 
 import mrcore as mr
 from mrcore import col
+from mrcore.engine.functions import row_functions
 from mrcore.runtime.stages import runner
 
 pa = pytest.importorskip("pyarrow")
@@ -171,13 +172,17 @@ def test_json_is_carried_in_canonical_form(lines, written):
     assert collected(lines.sort("id")) == expected
 
 
-def test_json_after_a_function_of_batches_is_written_natively(tmp_path):
+def test_json_after_a_function_of_batches_is_written_natively(tmp_path, monkeypatch, written):
     rows = [{"id": n, "tags": ["a"] * (n % 3), "user": {"name": f"u{n}", "age": n}} for n in range(ROWS)]
     (tmp_path / "in.jsonl").write_text(canonical(rows))
     batches = mr.read_jsonl(tmp_path / "in.jsonl").map_batches(lambda batch: batch)
-    assert "Python writes" not in str(batches.explain())
-    batches.write_jsonl(tmp_path / "out.jsonl", single=True, executor=mr.Inline())
-    assert (tmp_path / "out.jsonl").read_text() == canonical(rows)
+    encoded_in_python = []
+    for name in ("_json_text", "_row_text"):
+        monkeypatch.setattr(row_functions, name, lambda row: encoded_in_python.append(row) or "{}")
+    assert written(batches, "jsonl") == canonical(rows)
+    assert not encoded_in_python
+    written(batches.map(dict), "jsonl")  # after a function of rows, Python does encode them
+    assert len(encoded_in_python) == ROWS
 
 
 def test_invalid_json_inside_a_value_is_a_bad_record(tmp_path):
