@@ -109,6 +109,16 @@ class Value(Answer, frozen=True):
     state: bytes | None
 
 
+REPLY_TYPES: dict[type[Message], type[Answer]] = {
+    Ping: Alive,
+    AskState: State,
+    AskStep: Step,
+    Store: Alive,
+    Fetch: Value,
+    Check: Alive,
+}
+"""The reply with which a member completes each type of request."""
+
 _ANY: Any = Ping | AskState | AskStep | Store | Fetch | Check | Notice | Alive | NotMember | Busy | State | Step | Value
 encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(_ANY).decode

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from mrcore.cluster.chord.actions import Action, Send, SetTimer, TimerKind
 from mrcore.cluster.chord.config import ChordConfig
 from mrcore.cluster.chord.identifiers import Member
-from mrcore.cluster.chord.messages import Busy, Message, NotMember
+from mrcore.cluster.chord.messages import REPLY_TYPES, Busy, Message, NotMember
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -72,6 +72,8 @@ class Questions:
         if isinstance(answer, Busy):
             request.tries = 0  # the member is alive; the request's timer will resend it
             return
+        if not isinstance(answer, (REPLY_TYPES[type(request.message)], NotMember)):
+            return  # like a lost reply: the request is resent, or times out
         del self._pending[answer.number]
         request.then(request.message.to, None if isinstance(answer, NotMember) else answer)
 

@@ -8,6 +8,7 @@ from ring_world import SECOND, RingWorld
 from mrcore.cluster import ChordConfig, ChordNode, make_member, place_of
 from mrcore.cluster.chord.actions import ReportMembership, Send, SetTimer
 from mrcore.cluster.chord.identifiers import between
+from mrcore.cluster.chord.messages import Alive
 from mrcore.cluster.chord.search import Routes
 
 KEYS = [place_of(b"%d" % number) for number in range(40)]
@@ -99,3 +100,14 @@ def test_a_member_finds_out_that_others_have_another_ring():
     assert finish(nodes["e"].look_up(lost.id, contacts=halves[0][:2])).owner in halves[0]
     nodes["e"] = ChordNode(make_member("e", "e", 2), ChordConfig(), random.Random(2))
     assert finish(nodes["e"].join(halves[0][:2])) == ReportMembership(True)
+
+
+def test_a_reply_of_the_wrong_type_is_ignored():
+    members = [make_member(name, name, 1) for name in "abcd"]
+    visitor, visited = [ChordNode(member, ChordConfig(), random.Random(1)) for member in members[:2]]
+    visited.start(members)
+    request = visitor.visit(visited.me)[0].message
+    assert visitor.handle_message(Alive(visited.me, visitor.me, request.number)) == []
+    [reply] = visited.handle_message(request)
+    [end] = visitor.handle_message(reply.message)
+    assert end.successors == visited.successors
