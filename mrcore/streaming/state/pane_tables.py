@@ -361,9 +361,10 @@ class PaneTables:
 
     def _take_table(self) -> GroupTable:
         """Returns an empty hash table, recycled if possible."""
-        if not self._free:
-            self._reserve_memory(self._table_bytes)
-        return self._free.pop() if self._free else GroupTable(self._by, self._states, self._table_bytes)
+        if self._free:
+            return self._free.pop()
+        self._reserve_memory(self._table_bytes)
+        return GroupTable(self._by, self._states, self._table_bytes)
 
     def _reserve_memory(self, size: int) -> None:
         """Reserves ``size`` bytes for a new table, freeing memory if necessary.

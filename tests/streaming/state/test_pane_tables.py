@@ -17,7 +17,7 @@ from mrcore.kernels.groupby.grouping import States
 from mrcore.kernels.streaming.windows import Clock, PaneAssigner
 from mrcore.kernels.values.columns import Columns
 from mrcore.streaming.state import pane_parts
-from mrcore.streaming.state.pane_tables import PaneTables
+from mrcore.streaming.state.pane_tables import TABLES, PaneTables
 from mrcore.windowing.lattice import Lattice
 from mrcore.windowing.times import TIME_MAX
 
@@ -159,3 +159,14 @@ def test_tables_that_are_being_merged_stay_if_memory_is_short(tmp_path: Path, mo
     for end, count in ((10, 1), (20, 3), (30, 1), (1000, 1)):
         found = [one for block in panes.records(end) for made in reader.read(block) for one in made.values(3)]
         assert found == [count] * 1000
+
+
+def test_a_table_that_a_checkpoint_releases_is_charged_once(tmp_path: Path) -> None:
+    tables = PaneTables([1], States(SUMS), Lattice(10, 10), 1 << 22, is_counted=False)
+    columns, _reader = columns_of([(0, 1, "a", 1.0)])
+    for checkpoint in range(3):
+        for pane in range(TABLES - 1):  # as many as fit in the budget
+            tables.add(10 * pane, columns)
+        assert not tables.has_sorted
+        next(tables.write(os.fsencode(tmp_path / f"run-{checkpoint}")))  # the unfinished checkpoint holds all tables
+    tables.add(0, columns)  # finishes the last one
