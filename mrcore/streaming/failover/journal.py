@@ -120,6 +120,7 @@ class StoreJournal:
 
     Attributes:
         contents: the state as of the last entry.
+        lock: held during each write. A caller may take it earlier, so that no entry overtakes the one that it prepares.
     """
 
     def __init__(self, objects: Objects, lease: int, token: str, check_lease: Callable[[], None]) -> None:
@@ -127,7 +128,7 @@ class StoreJournal:
         self._lease = lease
         self._token = token
         self._check_lease = check_lease
-        self._lock = threading.Lock()
+        self.lock = threading.RLock()
         self._last = 0
         self._base = 0
         self._keys: list[str] = []  # the files that the entries since the base refer to
@@ -185,7 +186,7 @@ class StoreJournal:
 
         The failed write may have created its entry, although that entry's output was never published.
         """
-        with self._lock:
+        with self.lock:
             if self._failure is not None:
                 raise self._failure
             try:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import threading
 import time
 
 from msgspec.structs import replace
@@ -97,7 +96,6 @@ class StoreFolder(StateFolder):
         super().__init__(holder.cache, identity, "epoch")
         self._holder = holder
         self._opened_with = list(self.records)  # a copy, because recovery replaces self.records
-        self._notes_lock = threading.Lock()  # keeps one thread's stale notes from overwriting another's newer ones
         self._noted_s = time.monotonic()
 
     def commit(self) -> None:
@@ -126,7 +124,8 @@ class StoreFolder(StateFolder):
 
     def finish(self) -> None:
         """Marks the stream as finished, so that standbys know that nothing is left to do."""
-        self._holder.journal.append(Contents(notes=self._notes(), is_finished=True))
+        with self._holder.journal.lock:
+            self._holder.journal.append(Contents(notes=self._notes(), is_finished=True))
 
     def poll_background_work(self, sync_output: Callable[[], None]) -> bool:
         """Checks the lease and stores the sinks' progress before the base class's periodic maintenance.
@@ -151,7 +150,10 @@ class StoreFolder(StateFolder):
         super().remove_refusal_log(path)
 
     def _notes(self) -> dict[str, bytes]:
-        """Returns the contents of the sinks' progress files, by name."""
+        """Returns the contents of the sinks' progress files, by name.
+
+        While sinks run, hold the journal's lock until the result is stored, or it may overwrite newer progress.
+        """
         with reading(self.path):
             names = sorted([name for name in os.listdir(os.fsdecode(self.path)) if re.fullmatch(NOTE_NAME, name)])
         notes = {name: read_own_file(os.path.join(self.path, name.encode())) for name in names}
@@ -163,7 +165,7 @@ class StoreFolder(StateFolder):
     def _store_notes(self) -> None:
         """Appends a journal entry with the sinks' progress files, if they have changed."""
         self._noted_s = time.monotonic()
-        with self._notes_lock:
+        with self._holder.journal.lock:
             stored = self._holder.journal.contents
             if (notes := self._notes()) != stored.notes:
                 self._holder.journal.append(Contents(notes=notes, is_finished=stored.is_finished))
@@ -174,12 +176,13 @@ class StoreFolder(StateFolder):
         holder.check_recent()
         present = {file.name for file in holder.journal.contents.files}
         tables = holder.upload([name for name in _files_of([record]) if name not in present])
-        added = Contents(records=(encode(record),), files=tables, notes=self._notes())
-        if os.path.exists(os.path.join(self.path, dead_letters.NAME)):
-            letters = Letters(record.epoch, holder.upload([dead_letters.NAME.decode()])[0])
-            holder.journal.append(replace(added, letters=letters), lambda: holder.publish_letters(letters))
-        else:
-            holder.journal.append(added)
+        with holder.journal.lock:
+            added = Contents(records=(encode(record),), files=tables, notes=self._notes())
+            if os.path.exists(os.path.join(self.path, dead_letters.NAME)):
+                letters = Letters(record.epoch, holder.upload([dead_letters.NAME.decode()])[0])
+                holder.journal.append(replace(added, letters=letters), lambda: holder.publish_letters(letters))
+            else:
+                holder.journal.append(added)
         self._noted_s = time.monotonic()
         self._journal.append(added.records, sync=False)
 

@@ -405,3 +405,36 @@ def test_resources_that_another_machine_lacks_are_refused(tmp_path, objects, sta
     with pytest.raises(mr.UsageError, match=message):
         start(tmp_path)
     assert not objects.exists()
+
+
+def test_an_epoch_does_not_overwrite_the_newer_progress_of_a_sink(tmp_path, monkeypatch):
+    folders = []
+    stored_notes = []
+    write_epoch = store_folder.StoreFolder._write_epoch
+    append = StoreJournal.append
+
+    def store_progress():
+        with open(os.path.join(folders[0].path, b"done-9"), "wb") as file:
+            file.write(b"newer")
+        folders[0]._store_notes()
+
+    def append_after_the_sink(journal, added, *then):
+        if added.records and sink.ident is None:
+            sink.start()
+            sink.join(0.3)  # times out if the sink has to wait for the epoch
+        append(journal, added, *then)
+        stored_notes.append(added.notes.get("done-9"))
+
+    sink = threading.Thread(target=store_progress)
+    monkeypatch.setattr(StoreJournal, "append", append_after_the_sink)
+    monkeypatch.setattr(
+        store_folder.StoreFolder,
+        "_write_epoch",
+        lambda folder, epoch: folders.append(folder) or write_epoch(folder, epoch),
+    )
+    Log(tmp_path).send_clicks(10)
+    stream = has_read(submit(tmp_path, state=URL, snapshot="1h"), 10)
+    until(lambda: b"newer" in stored_notes)
+    sink.join()
+    stream.stop()
+    assert None not in stored_notes[stored_notes.index(b"newer") :]
