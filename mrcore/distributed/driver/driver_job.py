@@ -164,7 +164,7 @@ class DriverJob:
     def _send_unwritten(self) -> None:
         """Pushes the job's memory-only blob, which holds its message sources, to the coordinator, if there is one."""
         if self._unwritten:
-            self._link.say(BlobPiece(name_of_bytes(self._unwritten), 0, self._unwritten))
+            self._link.push_unwritten(BlobPiece(name_of_bytes(self._unwritten), 0, self._unwritten))
 
     def submit(self, tasks: StepTasks, submission: Submission, *, stays: bool) -> None:
         """Submits the tasks of a step. Their results are delivered to ``tasks.inbox``."""

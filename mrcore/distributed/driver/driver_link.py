@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from mrcore.net.reconnecting import Dial
     from mrcore.net.tokens import TokenSource
     from mrcore.scheduler.stage_ledger import StageLedger
+    from mrcore.wire.blob_messages import BlobPiece
 
 
 class LinkOwner(Protocol):
@@ -63,6 +64,10 @@ class DriverLink(ReconnectingConnection):
     def say(self, message: FromDriver) -> bool:
         """Sends a message, or drops it and returns False while disconnected. The owner resends after reopening."""
         return self.connection is not None and self._send_frame(FROM_DRIVER.encode(message))
+
+    def push_unwritten(self, blob: BlobPiece) -> None:
+        """Sends the job's memory-only blob, which the coordinator does not request."""
+        self.say(blob)
 
     def submit(self, step: str, submission: Submission) -> None:
         """Submits a step. The coordinator then requests its files."""

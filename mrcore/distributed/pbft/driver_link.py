@@ -55,6 +55,10 @@ class OrderedDriverLink(DriverLink):
             return True
         return super().say(message)
 
+    def push_unwritten(self, blob: BlobPiece) -> None:
+        """Sends the job's memory-only blob to all coordinators, outside of consensus, whose log is on disk."""
+        self._group.files.push_unwritten(blob)
+
     def submit(self, step: str, submission: Submission) -> None:
         """Submits a step when enough coordinators have its files."""
         submit_step = super().submit
