@@ -64,21 +64,36 @@ mrcore shuffle --seed 1 -R 4 -o train/ crawl/
 mrcore shuffle names.txt
 """
 _RECORDS = """\
-Kept records are copied unchanged. -o DIR gets one file per input file, with the same name and compression. It also gets
-_removed.jsonl (the reason for each removal) and _report.json (totals), unless --report DIR puts those elsewhere.
+Documents that are not removed or edited are copied unchanged. With -o DIR, each input file becomes one output file with
+the same name and compression.
+
+Two reports are written to the output directory, or to --report DIR: _removed.jsonl gives the reason for each removal,
+and _report.json has totals.
 """
 _MODELS = """\
-NAME is a function, or a class that each worker instantiates once. It is called with a list of texts, and returns a
-number or a dict for each. Arguments after -- are passed as strings to the class, or to the function after the texts.
+In FILE.py:NAME, NAME is a function that takes a list of texts and returns a number or a dict for each text. NAME may
+also be a class: each worker creates one instance, and calls it like the function.
+
+Arguments after -- are passed as strings. A class receives them in its constructor, and a function receives them after
+the list of texts.
+
 """
 _FUNCTIONS = """\
-NAME is a function, or a class that each worker instantiates once. It is called with each text, and returns the new
-text, or None to remove the document. Arguments after -- are passed as strings to the class, or last to the function.
--o DIR gets a file for each input file, _removed.jsonl with each change and removal, and the totals in _report.json.
+In FILE.py:NAME, NAME is a function that takes a document's text and returns the new text, or None to remove the
+document. NAME may also be a class: each worker creates one instance, and calls it like the function.
+
+Arguments after -- are passed as strings. A class receives them in its constructor, and a function receives them as its
+last arguments.
+
+With -o DIR, each input file becomes one output file. In the same directory, _removed.jsonl lists each change and
+removal, and _report.json has totals.
 """
 _SHARDS = """\
--o DIR gets the reports and the shards, each with a .csv.gz that maps its tokens back to the documents. If -o ends in
-.bin or .npy, all ids go into one file, as nanoGPT reads it. Special tokens in the input are encoded as plain text.
+With -o DIR, the token shards and the reports are written to that directory. Each shard comes with a .csv.gz file that
+maps its tokens back to the documents. If the output name ends in .bin or .npy, all token ids go into that one file
+instead, as nanoGPT expects.
+
+Special tokens that appear in a document's text are encoded as plain text.
 """
 _TOKENIZER_HELP = "a tokenizer.json, its directory, or a model such as openai-community/gpt2"
 
@@ -86,7 +101,14 @@ _TOKENIZER_HELP = "a tokenizer.json, its directory, or a model such as openai-co
 def add_parser(verbs: Commands) -> None:
     """Registers all corpus commands."""
     _add_common(
-        _add_corpus_command(verbs, "extract", _EXTRACT, "Convert WET, WARC or whole files to JSON Lines."), "extract"
+        _add_corpus_command(
+            verbs,
+            "extract",
+            _EXTRACT,
+            "Extract documents from web archives (WET or WARC files), and write them as JSON Lines. For example, "
+            "a.warc.wet.gz becomes a.jsonl.gz. With --whole-files, each input file is one document.",
+        ),
+        "extract",
     )
     _add_filters(verbs)
     _add_models(verbs)
@@ -113,7 +135,12 @@ def _add_filters(verbs: Commands) -> None:
         metavar="N",
         help="remove near duplicates (MinHash) with at least this similarity (default: 0.8)",
     )
-    add("--keep", default="first", metavar="NAME", help="first (default), longest, max:COLUMN or min:COLUMN")
+    add(
+        "--keep",
+        default="first",
+        metavar="NAME",
+        help="which duplicate to keep: first (default), longest, max:COLUMN or min:COLUMN",
+    )
     add = (group := parser.group("comparison")).add_argument
     add("--normalize", action="store_true", help="ignore case, punctuation and spacing, as --near does")
     add(
@@ -123,23 +150,38 @@ def _add_filters(verbs: Commands) -> None:
         help="compare texts in this normalization form (default: no normalization)",
     )
     add("--within", metavar="COLUMN", help="compare only documents with the same value in this column")
-    _add_against(group, "reference documents that count as kept, but are not written")
-    add("--ngram", type=int, metavar="N", help="words per shingle (default: 5)")
-    add("--bands", type=int, metavar="N", help="bands per signature (default: depends on --near; 14 for 0.8)")
-    add("--rows", type=int, metavar="N", help="hashes per band (default: depends on --near; 8 for 0.8)")
+    _add_against(group, "also remove duplicates of the documents in PATH, which are not written to the output")
+    add("--ngram", type=int, metavar="N", help="words per n-gram that --near compares (default: 5)")
+    add(
+        "--bands",
+        type=int,
+        metavar="N",
+        help="MinHash bands (default: set by --near; 14 for 0.8)",
+    )
+    add(
+        "--rows",
+        type=int,
+        metavar="N",
+        help="hashes per band (default: set by --near; 8 for 0.8)",
+    )
     add("--seed", type=int, metavar="N", help="seed for the hash functions (default: 0)")
     add(
         "--clusters",
         choices=("checked", "components"),
-        help="compare with kept documents (default), or keep one document per connected component",
+        help="checked (default): remove a document only if it is similar to a kept one; components: keep one document "
+        "of each group linked by matching MinHash bands",
     )
     _add_common(parser, "dedup")
 
     parser = _add_corpus_command(
-        verbs, "quality", _QUALITY, "Remove documents that fail the rules of Gopher, C4 or FineWeb."
+        verbs,
+        "quality",
+        _QUALITY,
+        "Remove low-quality documents, using the filtering rules published for the Gopher, C4 or FineWeb "
+        "training data.",
     )
     add = parser.common.add_argument
-    add("--rules", default="gopher", metavar="NAMES", help="gopher (default), c4, fineweb, or several with commas")
+    add("--rules", default="gopher", metavar="NAMES", help="comma-separated rule sets: gopher (default), c4, fineweb")
     add(
         "--set",
         action="append",
@@ -152,10 +194,16 @@ def _add_filters(verbs: Commands) -> None:
     _add_common(parser, "quality")
 
     parser = _add_corpus_command(
-        verbs, "decontaminate", _DECONTAMINATE, "Remove documents that share n words with a test example."
+        verbs,
+        "decontaminate",
+        _DECONTAMINATE,
+        "Keep test data out of a training corpus, by removing documents that share a sequence of words (13 "
+        "by default) with an example from a test set.",
     )
     _add_against(parser.common, "files with the test examples", required=True)
-    parser.common.add_argument("-n", type=int, default=13, metavar="N", help="words that must match (default: 13)")
+    parser.common.add_argument(
+        "-n", type=int, default=13, metavar="N", help="consecutive words that must match (default: 13)"
+    )
     parser.common.add_argument(
         "--ignore-common", type=int, metavar="N", help="ignore sequences that occur in more than N documents"
     )
@@ -170,11 +218,15 @@ def _add_filters(verbs: Commands) -> None:
         help="domains to block with their subdomains, one per line; repeatable",
     )
     add("--urls", action="append", metavar="FILE", help="URLs to block, one per line; repeatable")
-    add("--url-field", default="url", metavar="COLUMN", help="the column of the URL (default: url)")
+    add("--url-field", default="url", metavar="COLUMN", help="column that holds the document's URL (default: url)")
     _add_common(parser, "block")
 
     parser = _add_corpus_command(
-        verbs, "mask", _MASK, "Replace e-mail addresses and public IPv4 addresses. This is not anonymization."
+        verbs,
+        "mask",
+        _MASK,
+        "Replace e-mail addresses and public IPv4 addresses with placeholders. This alone does not make the "
+        "documents anonymous.",
     )
     add = parser.common.add_argument
     add("--email", default="email@example.com", metavar="TEXT", help="e-mail replacement (default: email@example.com)")
@@ -197,7 +249,7 @@ def _add_models(verbs: Commands) -> None:
     add("--column", metavar="COLUMN", help="add the label as this column, and its probability as COLUMN_score")
     _add_common(parser, "classify")
 
-    about = "Score documents with a model written in Python, and remove those outside the limits."
+    about = "Score documents with a model written in Python, and remove those that score below --min or above --max."
     parser = _add_corpus_command(
         verbs, "score", _SCORE, about, _MODELS + _RECORDS, "FILE.py[:NAME] [PATH ...] [-- ARG ...]"
     )
@@ -212,7 +264,7 @@ def _add_models(verbs: Commands) -> None:
     add(
         "--model-version",
         metavar="TEXT",
-        help="version label; change it if the model changes but its code and arguments do not",
+        help="change this label to keep --resume from reusing old scores when the code and arguments are unchanged",
     )
     _add_common(parser, "score")
 
@@ -222,7 +274,9 @@ def _add_models(verbs: Commands) -> None:
     )
     parser.set_defaults(job_arguments=[])
     add = parser.common.add_argument
-    add("--columns", metavar="NAMES", help="comma-separated columns whose values are passed after the text")
+    add(
+        "--columns", metavar="NAMES", help="comma-separated columns to pass to the function as arguments after the text"
+    )
     add("--keep-html", action="store_true", help="for WARC files: pass a page's HTML, not its main content")
     add("--headers", metavar="NAMES", help="for WARC files: comma-separated HTTP or WARC headers to add as columns")
     add = parser.group("model").add_argument
@@ -230,7 +284,7 @@ def _add_models(verbs: Commands) -> None:
     add(
         "--model-version",
         metavar="TEXT",
-        help="version label; change it if the function changes but its code and arguments do not",
+        help="change this label to keep --resume from reusing old results when the code and arguments are unchanged",
     )
     _add_common(parser, "rewrite")
 
@@ -238,7 +292,7 @@ def _add_models(verbs: Commands) -> None:
 def _add_stats_and_training_commands(verbs: Commands) -> None:
     """Registers ``stats``, ``shuffle``, ``mix`` and ``tokenize``."""
     parser = _add_corpus_command(
-        verbs, "stats", _STATS, "Print the size, text lengths and share of duplicates of a corpus.", ""
+        verbs, "stats", _STATS, "Print a corpus's size, its document lengths and its share of duplicates.", ""
     )
     parser.common.add_argument(
         "--tokens",
@@ -257,27 +311,34 @@ def _add_stats_and_training_commands(verbs: Commands) -> None:
     )
     parser.common.add_argument("--seed", type=int, default=0, metavar="N", help="random seed (default: 0)")
     parser.common.add_argument(
-        "-R", "--reducers", type=int, metavar="N", help="number of part files (default: one per 256 MiB)"
+        "-R", "--reducers", type=int, metavar="N", help="number of output files (default: one per 256 MiB)"
     )
     _add_common(parser, "shuffle")
 
-    about = "Take a share of a token budget from each source, and write the documents or their tokens, shuffled."
+    about = (
+        "Mix several sources into one shuffled training set. A source's weight sets its share of the total "
+        "--tokens. The output is documents, or token ids with --to."
+    )
     parser = _add_corpus_command(verbs, "mix", _MIX, about, "", "PATH=WEIGHT ...")
     add = parser.common.add_argument
     add("--tokens", required=True, metavar="N", help="total token budget, such as 500M or 10B")
     add("--tokenizer", required=True, metavar="FILE|NAME", help=_TOKENIZER_HELP)
     add("--max-epochs", type=float, default=4, metavar="N", help="repeat a source at most N times (default: 4)")
     add("--seed", type=int, default=0, metavar="N", help="seed for sampling and shuffling (default: 0)")
-    add("-R", "--reducers", type=int, metavar="N", help="number of part files (default: one per 256 MiB)")
+    add("-R", "--reducers", type=int, metavar="N", help="number of output files (default: one per 256 MiB)")
     _add_shards(parser, "write token shards instead of documents")
     _add_common(parser, "mix")
 
     parser = _add_corpus_command(
-        verbs, "tokenize", _TOKENIZE, "Write the token ids of documents as shards for a trainer.", _SHARDS
+        verbs,
+        "tokenize",
+        _TOKENIZE,
+        "Tokenize documents, and write the token ids to binary files (shards) for training a language model.",
+        _SHARDS,
     )
     parser.common.add_argument("--tokenizer", required=True, metavar="FILE|NAME", help=_TOKENIZER_HELP)
-    parser.common.add_argument("--seed", type=int, metavar="N", help="shuffle the documents (default: keep the order)")
-    _add_shards(parser, "shard format (default: megatron; npy is OLMo's)")
+    parser.common.add_argument("--seed", type=int, metavar="N", help="shuffle with this seed (default: keep the order)")
+    _add_shards(parser, "shard format (default: megatron); use npy for OLMo")
     _add_common(parser, "tokenize")
 
 
@@ -288,7 +349,7 @@ def _add_shards(parser: Parser, format_help: str) -> None:
     add("--eos", metavar="TOKEN", help="token to write after each document (default: from tokenizer_config.json)")
     add("--no-eos", dest="eos", action="store_const", const=False, help="write no end token")
     add("--bos", metavar="TOKEN", help="token to write before each document (default: none)")
-    add("--dtype", choices=("uint16", "int32", "uint32"), help="type of the ids (default: the smallest that fits)")
+    add("--dtype", choices=("uint16", "int32", "uint32"), help="token id type (default: the smallest that fits)")
     add("--shard-tokens", metavar="N", help="start a new shard after N tokens, such as 100M (default: 2^30)")
 
 
@@ -340,19 +401,27 @@ def _add_common(parser: Parser, verb: str) -> None:
         add(
             "--field",
             metavar="COLUMN",
-            help="the text column, such as page.body, or several with commas (default: text)",
+            help="text column, such as page.body, or a comma-separated list of columns (default: text)",
         )
     if verb != "shuffle":
         add("--by", metavar="COLUMN", help="report the totals for each value of this column")
     if verb in ("dedup", "quality", "decontaminate", "block", "classify", "score"):
-        output_group.add_argument("--mark", metavar="COLUMN", help="remove nothing, and add the verdict as this column")
+        output_group.add_argument(
+            "--mark",
+            metavar="COLUMN",
+            help="keep every document, and record in this column whether it would have been removed",
+        )
     if verb not in ("shuffle", "stats"):
         output_group.add_argument(
             "--report", metavar="PATH", help="a directory or a URL for the reports (default: -o DIR)"
         )
         output_group.add_argument("--html", action="store_true", help="add _report.html, with plots and examples")
     if verb not in ("shuffle", "stats", "mix", "tokenize"):
-        output_group.add_argument("--tokenizer", metavar="FILE|NAME", help="count tokens for --html, instead of bytes")
+        output_group.add_argument(
+            "--tokenizer",
+            metavar="FILE|NAME",
+            help="measure the --html report in this tokenizer's tokens instead of bytes",
+        )
         output_group.add_argument(
             "--partition-by", metavar="COLUMN", help="write a directory COLUMN=VALUE for each value"
         )
@@ -361,25 +430,29 @@ def _add_common(parser: Parser, verb: str) -> None:
         add("-o", "--output", metavar="PATH", help=f"a directory, a file or a URL{default}")
         add("--overwrite", action="store_true", help="replace existing output")
         add("--resume", action="store_true", help="resume the job in -o DIR; do nothing if it is done")
-        output_group.add_argument("--single", action="store_true", help="write -o as one file; reports need --report")
+        output_group.add_argument(
+            "--single",
+            action="store_true",
+            help="write the output as one file; reports are then written only with --report",
+        )
     if verb == "tokenize":
         parser.set_defaults(output_compression="auto", raw_control_chars=False)
     elif verb != "stats":
         add_output_compression(output_group)
         add_raw_control_chars(output_group)
-    add("-j", "--workers", type=int, metavar="N", help="worker processes (default: cores; 0: none)")
-    add("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
+    add("-j", "--workers", type=int, metavar="N", help="worker processes, 0 for none (default: one per core)")
+    add("--memory", metavar="SIZE", help="total memory budget (default: half of available RAM)")
     input_group.add_argument(
         "--format",
         choices=("jsonl", "parquet", "arrow", "text", "warc"),
-        help="input format (default: by file name, else by content)",
+        help="input format (default: detected from the file name or content)",
     )
     input_group.add_argument("--whole-files", action="store_true", help="each file is a document, with its path as id")
     input_group.add_argument(
         "--duplicates",
         choices=("error", "last"),
         default="error",
-        help="if a JSON object has the text key twice, fail (default) or use the last value",
+        help="if a JSON object has the text field twice, fail (default) or use the last value",
     )
     add_columnar(input_group)
     add_compression(input_group)

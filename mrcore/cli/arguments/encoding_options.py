@@ -8,7 +8,10 @@ import argparse
 def add_encoding(group: argparse._ActionsContainer, default: str | None = None) -> None:
     """Adds ``--encoding`` and ``--errors``."""
     encoding_help = "input encoding, such as cp1252, shift_jis or utf-16 (default: utf-8); the output is UTF-8"
-    errors_help = "replace undecodable bytes with U+FFFD, or ignore them (default: fail, but keep them in UTF-8 text)"
+    errors_help = (
+        "replace undecodable bytes with U+FFFD, or drop them (ignore). By default they are an error, except in "
+        "UTF-8 text, where they are kept as they are"
+    )
     group.add_argument("--encoding", default=default, metavar="NAME", help=encoding_help)
     group.add_argument("--errors", choices=("strict", "replace", "ignore"), default="strict", help=errors_help)
 

@@ -35,7 +35,8 @@ def add_hive_partitioning(group: argparse._ActionsContainer) -> None:
         "--hive-partitioning",
         choices=("auto", "on", "off"),
         default="auto",
-        help="read name=value directories as columns; auto (default): only those below PATH or in a pattern",
+        help="turn directory names such as year=2026 into columns. The default, auto, uses only directories that are "
+        "below the input PATH or part of a glob pattern",
     )
 
 
@@ -52,7 +53,11 @@ def add_inference(group: argparse._ActionsContainer) -> None:
 def add_columnar(group: argparse._ActionsContainer) -> None:
     """Adds the options of Parquet and Arrow input."""
     group.add_argument("--no-statistics", action="store_true", help="ignore Parquet statistics, and skip no row groups")
-    group.add_argument("--no-pandas-index", action="store_true", help="do not read a named RangeIndex as a column")
+    group.add_argument(
+        "--no-pandas-index",
+        action="store_true",
+        help="in files written by pandas, do not read a named RangeIndex as a column",
+    )
     group.add_argument(
         "--clip-dates", action="store_true", help="clamp infinity and other out-of-range times to the years 1-9999"
     )
@@ -60,7 +65,8 @@ def add_columnar(group: argparse._ActionsContainer) -> None:
         "--rebase-dates",
         choices=("auto", "utc", "off"),
         default="auto",
-        help="convert from Spark's legacy Julian calendar (default: auto); utc: assume that Spark ran in UTC",
+        help="convert dates that Spark wrote in its legacy Julian calendar (default: auto); utc also assumes that "
+        "Spark ran in UTC",
     )
 
 

@@ -25,9 +25,10 @@ if TYPE_CHECKING:
 
 INPUT_HELP = """\
 PATH is a file, a directory (read recursively), a quoted glob pattern, the URL of any of these, or - for standard input.
-On a cluster, HOST:PATH is a file on a worker and cluster:NAME is a dataset. Text need not be valid UTF-8.
+On a cluster, HOST:PATH is a file on a worker, and cluster:NAME is a dataset stored on the workers. Text need not be
+valid UTF-8.
 
-In a SIZE, K, M, G, KiB, MiB and GiB are powers of 1024; KB, MB and GB are powers of 1000.
+In a SIZE, the suffixes K, M, G, KiB, MiB and GiB are powers of 1024, while KB, MB and GB are powers of 1000.
 """
 
 
@@ -55,12 +56,14 @@ def add_keys(parser: Parser) -> argparse._ActionsContainer:
         "--tokenizer",
         default="whitespace",
         metavar="TOKENIZER",
-        help="whitespace (default); ascii: runs of [A-Za-z0-9_]; unicode: runs of letters, marks and numbers; "
-        "regex:PATTERN: the results of Python's re.findall on each line",
+        help="how to split words: whitespace (default), ascii (runs of [A-Za-z0-9_]), unicode (runs of letters, marks "
+        "and numbers) or regex:PATTERN (re.findall on each line)",
     )
     common.add_argument("--lower", action="store_true", help="lowercase A-Z, or all letters with the unicode tokenizer")
     common.add_argument(
-        "--stop-words", metavar="FILE", help="drop the words in this file, or 'english', after --lower is applied"
+        "--stop-words",
+        metavar="FILE",
+        help="drop the words in this file ('english' is a built-in list); applied after --lower",
     )
     parser.group("input").add_argument(
         "--keep-dotted-i", action="store_true", help="with --lower, do not fold the capital I with a dot (U+0130) to i"
@@ -75,7 +78,9 @@ def add_keys(parser: Parser) -> argparse._ActionsContainer:
 def add_form(parser: Parser) -> None:
     """Adds the options that describe the input format."""
     group = parser.group("input")
-    group.add_argument("--format", choices=tuple(FORMATS), help="table format (default: by file name, else by content)")
+    group.add_argument(
+        "--format", choices=tuple(FORMATS), help="input table format (default: detected from the file name or content)"
+    )
     add_encoding(group, default="utf-8")
     group.add_argument(
         "--duplicates",
@@ -86,19 +91,36 @@ def add_form(parser: Parser) -> None:
     add_hive_partitioning(group)
     add_inference(group)
     csv = parser.group("CSV")
-    csv.add_argument("--delimiter", metavar="CHAR", help="field delimiter, or 'tab' (detected: , ; TAB | ^ \\x01)")
-    csv.add_argument("--quote", metavar="CHAR", help="quote character (default: \"; '' for none)")
-    csv.add_argument("--escape", metavar="CHAR", help="escapes a quote in a quoted field (detected: \\; '' for none)")
-    csv.add_argument("--comment", metavar="CHAR", help="starts a comment line (detected: #; '' for none)")
+    csv.add_argument(
+        "--delimiter", metavar="CHAR", help="CSV field delimiter, or 'tab' (default: detected among , ; TAB | ^ \\x01)"
+    )
+    csv.add_argument("--quote", metavar="CHAR", help="CSV quote character, or '' for none (default: the double quote)")
+    csv.add_argument(
+        "--escape",
+        metavar="CHAR",
+        help="character that escapes a quote in a quoted CSV field, or '' for none (a backslash is detected "
+        "automatically)",
+    )
+    csv.add_argument(
+        "--comment",
+        metavar="CHAR",
+        help="character that starts a CSV comment line, or '' for none (# is detected automatically)",
+    )
     switch = argparse.BooleanOptionalAction
-    csv.add_argument("--lazy-quotes", action=switch, help='treat stray quotes as text, as in 5" disk (detected)')
-    csv.add_argument("--skip-spaces", action=switch, help="ignore spaces after delimiters (detected)")
-    csv.add_argument("--decimal", metavar="CHAR", help="decimal separator (detected: . ,)")
+    csv.add_argument(
+        "--lazy-quotes", action=switch, help='treat stray quotes as text, as in 5" disk (default: detected)'
+    )
+    csv.add_argument("--skip-spaces", action=switch, help="ignore spaces after delimiters (default: detected)")
+    csv.add_argument(
+        "--decimal", metavar="CHAR", help="decimal separator (a point or a comma is detected automatically)"
+    )
     csv.add_argument("--thousands", metavar="CHAR", help="thousands separator, as in 1,234")
     csv.add_argument("--header", metavar="NAMES", help="column names a,b,c for files without a header line")
-    csv.add_argument("--no-header", action="store_true", help="no header line; columns are c1, c2, ... (detected)")
+    csv.add_argument(
+        "--no-header", action="store_true", help="no header line; columns are c1, c2, ... (default: detected)"
+    )
     csv.add_argument("--has-header", action="store_true", help="the first line is a header, even if it has numbers")
-    csv.add_argument("--skip-lines", type=int, metavar="N", help="lines to skip before the header (detected)")
+    csv.add_argument("--skip-lines", type=int, metavar="N", help="lines to skip before the header (default: detected)")
     csv.add_argument("--drop-empty-rows", action="store_true", help="skip rows that contain only delimiters")
     csv.add_argument("--no-detect", action="store_true", help="disable dialect detection and assume RFC 4180")
     csv.add_argument("--fill", action="store_true", help="read missing trailing fields as null")
@@ -126,12 +148,18 @@ def add_common(parser: Parser, *, parts: bool = True) -> None:
     common.add_argument("--overwrite", action="store_true", help="replace existing output")
     if parts:
         common.add_argument("--resume", action="store_true", help="resume the job in -o DIR; do nothing if it is done")
-        output_group.add_argument("--single", action="store_true", help="write -o as one file, sorted as a whole")
-    common.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: cores; 0: none)")
-    common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
+        output_group.add_argument(
+            "--single",
+            action="store_true",
+            help="write the output as one file, sorted as a whole, instead of a directory",
+        )
+    common.add_argument(
+        "-j", "--workers", type=int, metavar="N", help="worker processes, 0 for none (default: one per core)"
+    )
+    common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available RAM)")
     add_output_format(output_group)
     output_group.add_argument(
-        "-R", "--reducers", type=int, metavar="N", help="part files to write (default: one per 256 MiB)"
+        "-R", "--reducers", type=int, metavar="N", help="number of output files (default: one per 256 MiB)"
     )
     add_compression(parser.group("input"))
     add_execution(parser)
@@ -184,7 +212,7 @@ def add_execution(parser: Parser, *, may_skip: bool = True) -> None:
         type=float,
         default=0,
         metavar="SECONDS",
-        help="stop an attempt that reads nothing for this long",
+        help="stop a task attempt that reads no input for this long",
     )
     cluster = parser.group("cluster")
     cluster.add_argument(
@@ -196,12 +224,22 @@ def add_execution(parser: Parser, *, may_skip: bool = True) -> None:
     cluster.add_argument(
         "--coordinator",
         metavar="HOST[:PORT]",
-        help="run on this cluster (--executor cluster alone uses $MRCORE_COORDINATOR), or address of Dask or Ray",
+        help="address of the mrcore, Dask or Ray cluster to run on (default with --executor cluster: "
+        "$MRCORE_COORDINATOR)",
     )
     cluster.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
-    cluster.add_argument("--detach", action="store_true", help="submit one step and exit; --resume starts the next")
+    cluster.add_argument(
+        "--detach",
+        action="store_true",
+        help="submit the job's next set of tasks to the cluster and exit; run the command again with --resume to "
+        "continue",
+    )
     cluster.add_argument("--replicas", type=int, metavar="N", help="copies of each intermediate file (default: 1)")
-    cluster.add_argument("--hedge", choices=("on", "off"), help="also fetch slow files from a replica (default: on)")
+    cluster.add_argument(
+        "--hedge",
+        choices=("on", "off"),
+        help="if fetching an intermediate file is slow, also request it from a worker that has a copy (default: on)",
+    )
     cluster.add_argument(
         "--verify-tasks", type=int, metavar="N", help="extra workers that verify each task (default: 0)"
     )

@@ -14,12 +14,14 @@ def add_output_format(group: argparse._ActionsContainer) -> None:
     group.add_argument(
         "--to",
         choices=OUTPUT_FORMATS,
-        help="output format (default: by file name, else csv, for rows; tsv for counts and pairs)",
+        help="output format. Table rows default to the format in the file name, or csv. Counts and key-value pairs "
+        "default to tsv",
     )
     group.add_argument(
         "--plain-types",
         action="store_true",
-        help="write Parquet and Arrow with int64, double, naive timestamps and JSON text, not the input types",
+        help="write Parquet and Arrow with int64, double, naive timestamps and JSON text, instead of keeping the "
+        "input's column types",
     )
     add_output_compression(group)
     add_escape_formulas(group)
@@ -41,7 +43,8 @@ def add_escape_formulas(group: argparse._ActionsContainer) -> None:
     group.add_argument(
         "--escape-formulas",
         action="store_true",
-        help="prefix CSV or TSV text that starts with = + - @ with ' to keep a spreadsheet from running formulas",
+        help="put an apostrophe before CSV or TSV text that starts with =, +, - or @, so that spreadsheets do not run "
+        "it as a formula",
     )
 
 

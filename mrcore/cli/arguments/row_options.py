@@ -49,8 +49,8 @@ def add_rows(parser: Parser) -> argparse._ArgumentGroup:
         action="append",
         default=[],
         metavar="COLUMN=TYPE",
-        help="int, float, string, bool, date, timestamp, binary, 'decimal(2)', 'date(%%d/%%m/%%Y)' or "
-        "'timestamp(DMY)' (default: inferred from the first MiB of each file)",
+        help="set a column's type: int, float, string, bool, date, timestamp, binary, 'decimal(2)', "
+        "'date(%%d/%%m/%%Y)' or 'timestamp(DMY)' (default: inferred from the first MiB of each file)",
     )
     group.add_argument(
         "--schema",

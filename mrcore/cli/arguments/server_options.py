@@ -10,7 +10,7 @@ TOPIC_INPUT = ("start", "partitions", "metadata", "metadata_prefix", "registry",
 SERVER_OUTPUT = ("table", "output_key", "create", "invalid_text", "delivery")
 MESSAGE_FORMATS = ("text", "avro")
 """Formats that apply only to Kafka messages, not to files."""
-TOPIC_HELP = "PATH may also be a topic: kafka://HOST:PORT[,HOST:PORT]/TOPIC."
+TOPIC_HELP = "PATH may also be a Kafka topic: kafka://HOST:PORT[,HOST:PORT]/TOPIC."
 _GROUP = "Kafka and PostgreSQL"
 
 
@@ -20,20 +20,30 @@ def add_kafka_config(group: argparse._ActionsContainer) -> None:
         group.add_argument(
             "--kafka-config",
             metavar="FILE",
-            help="lines such as sasl.password=..., for librdkafka (default: $MRCORE_KAFKA_CONFIG)",
+            help="file of librdkafka settings, such as sasl.password=... (default: $MRCORE_KAFKA_CONFIG)",
         )
 
 
 def add_topic_input(parser: Parser) -> None:
     """Adds the options for reading Kafka topics to a command that has ``--format``."""
     group = parser.group(_GROUP)
-    _add_choices(parser, "--format", MESSAGE_FORMATS, "; for a topic: jsonl (default), csv, text or avro")
+    _add_choices(parser, "--format", MESSAGE_FORMATS, ". Kafka topics use jsonl (default), csv, text or avro")
     parser.epilog = f"{str(parser.epilog).rstrip()}\n\n{TOPIC_HELP}"
-    group.add_argument("--start", metavar="START", help="earliest (default), latest, or a time: 2026-01-31T12:00")
-    group.add_argument("--partitions", metavar="LIST", help="read only these partitions, such as 0,4-7")
-    group.add_argument("--metadata", action="store_true", help="add the columns key, timestamp, partition and offset")
     group.add_argument(
-        "--metadata-prefix", metavar="TEXT", help="add the metadata columns with this prefix, such as kafka_"
+        "--start",
+        metavar="START",
+        help="where to start reading a Kafka topic: earliest (default), latest, or a time such as 2026-01-31T12:00",
+    )
+    group.add_argument("--partitions", metavar="LIST", help="read only these Kafka partitions, such as 0,4-7")
+    group.add_argument(
+        "--metadata",
+        action="store_true",
+        help="add each Kafka message's key, timestamp, partition and offset as columns",
+    )
+    group.add_argument(
+        "--metadata-prefix",
+        metavar="TEXT",
+        help="like --metadata, but start the column names with this prefix, such as kafka_",
     )
     group.add_argument("--registry", metavar="URL", help="schema registry; implies --format avro")
     group.add_argument(
@@ -45,32 +55,38 @@ def add_topic_input(parser: Parser) -> None:
 def add_consumer_group(parser: Parser) -> None:
     """Adds ``--group`` to a command that can follow Kafka topics."""
     parser.group(_GROUP).add_argument(
-        "--group", metavar="NAME", help="with --follow, commit offsets to this consumer group, for lag monitors"
+        "--group",
+        metavar="NAME",
+        help="with --follow, commit offsets to this Kafka consumer group, so that monitoring tools can show the lag",
     )
 
 
 def add_server_output(parser: Parser, format_flag: str = "--to") -> None:
     """Adds the options for writing to a Kafka topic or a PostgreSQL table to a command that has ``-o``."""
     group = parser.group(_GROUP)
-    _add_choices(parser, format_flag, ("text",), "; for a topic: jsonl (default), csv or text")
+    _add_choices(parser, format_flag, ("text",), ". Kafka topics use jsonl (default), csv or text")
     parser.set_defaults(format_flag=format_flag)
-    group.add_argument("--table", metavar="NAME", help="the table of -o postgresql://USER@HOST:PORT/DATABASE")
+    group.add_argument(
+        "--table", metavar="NAME", help="table to write to, with -o postgresql://USER@HOST:PORT/DATABASE"
+    )
     group.add_argument(
         "--output-key",
         action="append",
         metavar="COLUMN",
-        help="upsert by these columns (a,b); with -o kafka://HOST:PORT/TOPIC, the key of each message",
+        help="key columns, such as a,b. PostgreSQL rows are upserted by this key. With -o kafka://HOST:PORT/TOPIC, it "
+        "is the message key",
     )
-    group.add_argument("--create", action="store_true", help="create the table if it is missing")
+    group.add_argument("--create", action="store_true", help="create the PostgreSQL table if it is missing")
     group.add_argument(
         "--invalid-text",
         choices=("fail", "replace"),
-        help="how to handle NUL and invalid UTF-8 when writing a table (default: fail)",
+        help="how to handle NUL and invalid UTF-8 when writing to PostgreSQL (default: fail)",
     )
     group.add_argument(
         "--delivery",
         choices=("exactly-once", "at-least-once"),
-        help="delivery guarantee for a topic (default: exactly-once for streams; batch jobs have only at-least-once)",
+        help="delivery guarantee when writing to Kafka (default: exactly-once for streams; batch jobs have only "
+        "at-least-once)",
     )
     add_kafka_config(group)
 

@@ -15,21 +15,27 @@ if TYPE_CHECKING:
 
 REPLY_TIMEOUT_S = 10.0
 _SHOW = """\
-Worker states: live; avoided (its tasks have failed); draining (about to stop); suspended (disconnected); absent or lost
-(gone, and its tasks run elsewhere).
+worker states:
+  live          connected and accepting tasks
+  avoided       gets no tasks for a while, because its tasks keep failing
+  draining      finishing its tasks before it stops
+  suspended     disconnected, though its tasks may still be running
+  absent, lost  gone, so its tasks run on other workers
 
-Driver states: here; away (crashed or interrupted, with ten minutes to return with --resume); detached (the job waits
-for it indefinitely).
+states of a job's driver (the process that started the job):
+  here          connected
+  away          crashed or interrupted; has ten minutes to return with --resume
+  detached      not connected; the job waits for it indefinitely
 
-A clock that differs from the coordinator's by more than half a second is reported.
+The command also reports any machine whose clock differs from the coordinator's by more than half a second.
 """
 _WAIT = """\
-A job is planned for the workers that are available when it starts. Only workers that run the same software versions as
-this command are counted. The coordinator need not be up yet.
+Run this command before a job, because a job is planned for the workers that are available when it starts. It counts
+only the workers whose software versions match its own. You can run it before the coordinator is up.
 """
 _RING = """\
-The Chord ring is a distributed index of file locations, kept by workers on different hosts. It needs four hosts; with
-fewer, only the coordinator has the index.
+The Chord ring is a distributed hash table in which the workers record where files are stored. It needs workers on at
+least four hosts. In a smaller cluster, only the coordinator keeps the file locations.
 """
 
 
@@ -48,10 +54,14 @@ def add_parser(verbs: Commands) -> None:
     wait = add_command(actions, "wait [options]", summary, "mrcore cluster wait --workers 8 --timeout 10m", _WAIT)
     wait.set_defaults(run=run_wait)
     wait.add_argument("--workers", type=int, default=1, metavar="N", help="number of workers (default: 1)")
-    wait.add_argument("--timeout", metavar="TIME", help="fail after this time, in seconds or such as 10m")
-    members = add_command(actions, "members [options]", "list the members known by gossip", "mrcore cluster members")
+    wait.add_argument("--timeout", metavar="TIME", help="fail after this long, such as 90 (seconds) or 10m")
+    members = add_command(
+        actions, "members [options]", "list the members known to the gossip protocol", "mrcore cluster members"
+    )
     members.set_defaults(run=run_members)
-    ring = add_command(actions, "ring [options]", "show the Chord ring", "mrcore cluster ring", _RING)
+    ring = add_command(
+        actions, "ring [options]", "show the index of file locations (the Chord ring)", "mrcore cluster ring", _RING
+    )
     ring.set_defaults(run=run_ring)
     summary = "locate a dataset or a task output"
     lookup = add_command(actions, "lookup [options] KEY", summary, "mrcore cluster lookup cluster:books")
@@ -61,13 +71,15 @@ def add_parser(verbs: Commands) -> None:
         action.add_argument("--json", action="store_true", help="print JSON")
     metrics = add_command(actions, "metrics [options]", "print metrics in Prometheus format", "mrcore cluster metrics")
     metrics.set_defaults(run=run_metrics)
-    summary = "cancel any driver's job and delete its files"
+    summary = "cancel anyone's job and delete its files"
     cancel = add_command(actions, "cancel [options] NAME", summary, "mrcore cluster cancel NAME")
     cancel.set_defaults(run=run_cancel)
     cancel.add_argument("name", metavar="NAME", help="a job name from 'mrcore cluster show'")
     add_actions(actions)
     for action in actions.choices.values():
-        action.add_argument("--coordinator", metavar="HOST[:PORT]", help="address (default: $MRCORE_COORDINATOR)")
+        action.add_argument(
+            "--coordinator", metavar="HOST[:PORT]", help="coordinator's address (default: $MRCORE_COORDINATOR)"
+        )
         action.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
         add_verbose(action)
 

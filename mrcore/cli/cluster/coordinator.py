@@ -25,12 +25,15 @@ mrcore coordinator --log raft --peers a,b,c --id 1 --state /var/lib/mrcore
 mrcore coordinator --log pbft --token-file coordinator-1.keys --state state/
 """
 _NOTES = """\
-Start 'mrcore worker' on the other machines, then add --executor cluster to any job. After a stop or a crash, restart
-the coordinator with the same --state, and jobs continue.
+Once the coordinator is running, start 'mrcore worker' on the other machines, then add --executor cluster to any job. If
+the coordinator stops or crashes, restart it with the same --state, and the jobs continue.
 
-With --log raft, another coordinator takes over within about a second of the leader's failure, as long as a majority is
-up. Give each one the same --peers and token file, and its own --id. Pass the same list to --coordinator of workers and
-jobs. With --log pbft, four coordinators tolerate one Byzantine fault; create their keys with 'mrcore coordinator keys'.
+For automatic failover, run several coordinators with --log raft. If the leader fails, another takes over within about a
+second, as long as a majority is up. Give each coordinator the same --peers list and token file, and its own --id. Pass
+the list of peers to workers and jobs as --coordinator.
+
+With --log pbft, a group of four coordinators keeps working even if one of them gives wrong answers (a Byzantine fault).
+Create their keys with 'mrcore coordinator keys'.
 """
 
 _KEYS = """\
@@ -69,7 +72,11 @@ def add_parser(verbs: Commands) -> None:
     )
     group.add_argument("--peers", metavar="A,B,C", help="HOST[:PORT] of all coordinators, in the same order on each")
     group.add_argument("--id", metavar="N", type=int, help="this coordinator's position in --peers, from 1")
-    group.add_argument("--join", action="store_true", help="join an existing Raft group with a new or lost --state")
+    group.add_argument(
+        "--join",
+        action="store_true",
+        help="join an existing Raft group, if this coordinator's --state directory is new or was lost",
+    )
     metrics.add_argument(
         "--metrics",
         metavar="HOST[:PORT]",
@@ -89,7 +96,11 @@ def add_parser(verbs: Commands) -> None:
     keys.set_defaults(run=run_keys)
     keys.add_argument("--peers", metavar="A,B,C", required=True, help="HOST[:PORT] of all 4, 7 or 10 coordinators")
     keys.add_argument("--out", metavar="DIR", required=True, help="directory for the files")
-    keys.add_argument("--replace", action="store_true", help="rotate the keys of the cluster with owner.keys in DIR")
+    keys.add_argument(
+        "--replace",
+        action="store_true",
+        help="rotate an existing cluster's keys, using the owner.keys file in the --out directory",
+    )
     add_verbose(keys)
 
 

@@ -20,11 +20,12 @@ if TYPE_CHECKING:
 
 REPLY_TIMEOUT_S = 30.0
 _CHECK = """\
-Each worker reads its own replicas. The exit status is 0 if every part has all its replicas after repair, and 1 if not.
-The last replica of a part is kept even if it is damaged.
+Each worker verifies the replicas (copies of a dataset's files) that it stores. If a damaged replica is the last copy of
+a file, it is kept. The exit status is 0 if every file has all its replicas after the repair, and 1 if not.
 
-Workers also verify their replicas in the background, at up to 32 MiB/s: a GiB about once an hour, and any amount at
-least weekly if that rate allows. See --scrub-interval of 'mrcore worker'.
+Even without this command, workers verify their stored files in the background, reading at most 32 MiB/s. A worker that
+stores 1 GiB checks it about once an hour. More data is checked less often, but at least weekly if the read limit
+allows. To set the interval, use 'mrcore worker --scrub-interval'.
 """
 
 
@@ -42,7 +43,9 @@ def add_actions(actions: Commands) -> None:
     put.add_argument("--replicas", type=int, default=1, metavar="N", help="hosts that store each file (default: 1)")
     add_all_files(put)
     add_store(put)
-    listing = add_command(actions, "ls [options] [NAME]", "list datasets, or the parts of one", "mrcore cluster ls")
+    listing = add_command(
+        actions, "ls [options] [NAME]", "list datasets, or the files of one dataset", "mrcore cluster ls"
+    )
     listing.set_defaults(run=run_ls)
     listing.add_argument("name", nargs="?", metavar="NAME", help="dataset name")
     listing.add_argument("--json", action="store_true", help="print JSON")
@@ -50,7 +53,7 @@ def add_actions(actions: Commands) -> None:
     get.set_defaults(run=run_get)
     get.add_argument("name", metavar="NAME", help="dataset name")
     get.add_argument("folder", metavar="DIR", help="directory to create")
-    summary = "verify all replicas, and repair damaged ones"
+    summary = "verify stored datasets, and repair damaged copies"
     check = add_command(actions, "check [options] [NAME ...]", summary, "mrcore cluster check books", _CHECK)
     check.set_defaults(run=run_check)
     check.add_argument("names", nargs="*", metavar="NAME", help="dataset name (default: all)")

@@ -11,12 +11,17 @@ from mrcore.cli.service.serve import add_state
 from mrcore.errors import UsageError, shown
 
 _ABOUT = """\
-Manage cluster and service tokens. A join token admits a worker. A submit token admits a driver, which can run any code
-on all workers. 'new --scope', 'list' and 'revoke' manage the tokens of 'mrcore serve'.
+Manage the secret tokens that give access to a cluster or to the job service.
+
+A cluster has two kinds of token. Workers connect with the join token. Users start jobs with the submit token, which
+lets them run any code on all workers.
+
+The job service ('mrcore serve') has separate tokens. Manage them with the subcommands 'new --scope', 'list' and
+'revoke'.
 """
 _PLACES = """\
-Tokens are read from the first of --token-file, $MRCORE_TOKEN_FILE, $MRCORE_TOKEN and ~/.config/mrcore/token that is
-set. The file must be readable only by you (chmod 600).
+mrcore looks for tokens in these places, and uses the first that is set: --token-file, $MRCORE_TOKEN_FILE,
+$MRCORE_TOKEN, ~/.config/mrcore/token. A token file must be readable only by you (chmod 600).
 """
 _NEW = f"""\
 {_PLACES}
@@ -27,7 +32,8 @@ To rotate the tokens of a running cluster:
      Workers and coordinator reload the file; no restart is needed.
   3. Remove the old join token from the coordinator's file.
 
-If a token has leaked, do step 3 at once, and restart the coordinator to close open connections.
+If you are replacing a leaked token, remove the old join token from the coordinator's file at once, without waiting to
+update the workers. Then restart the coordinator to close open connections.
 """
 _SHOW = """\
 mrcore token show --submit
@@ -66,7 +72,7 @@ def add_parser(verbs: Commands) -> None:
     show.set_defaults(run=run_show)
     kinds = show.add_mutually_exclusive_group()
     kinds.add_argument("--join", action="store_true", help="only the join token, for workers")
-    kinds.add_argument("--submit", action="store_true", help="only the submit token, for drivers")
+    kinds.add_argument("--submit", action="store_true", help="only the submit token, for starting jobs")
     kinds.add_argument("--metrics", action="store_true", help="the read-only token for the coordinator's /metrics")
     show.add_argument("--token-file", metavar="FILE", help="the coordinator's token file")
     add_verbose(new, show, list_parser, revoke)

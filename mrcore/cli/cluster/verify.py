@@ -8,8 +8,11 @@ import os
 from mrcore.cli.parser import Commands, add_command, add_verbose
 
 _NOTES = """\
-Jobs on a cluster with --log pbft write a receipt with the coordinators' signatures into the output directory. The check
-needs no network. Compare the printed fingerprint with the one from 'mrcore coordinator keys', or pass --fingerprint.
+When a cluster's coordinators run with --log pbft, they sign a receipt for each job, which is saved in the job's output
+directory. This command checks the output against that receipt, and needs no network.
+
+The command prints a fingerprint of the keys that signed the receipt. To confirm that the keys are your cluster's,
+compare it with the fingerprint that 'mrcore coordinator keys' printed, or pass the expected value as --fingerprint.
 """
 
 

@@ -19,15 +19,17 @@ if TYPE_CHECKING:
 _NOTES = """\
 Tasks keep running during a network outage. A worker that restarts with the same --dir keeps its task outputs.
 
-On SIGTERM the worker drains: it accepts no new tasks, and exits when its tasks have finished and no job needs its
-outputs, or after --patience. A second signal or Ctrl-C stops it at once.
+On SIGTERM, the worker drains (shuts down gracefully). It accepts no new tasks, and exits once its tasks have finished
+and no job needs their outputs. It waits at most --patience seconds. A second signal or Ctrl-C stops it at once.
 
-Other workers recompute what is still needed after that. A draining worker copies nothing to them, and does not wait for
-readers of its input files or datasets. It waits for all of --patience if its outputs belong to a detached or
-interrupted job, or to one that has no other worker.
+A worker that is shutting down does not copy its task outputs elsewhere. If a job still needs them afterwards, other
+workers recompute them. The worker does not wait for jobs that only read input files or datasets from it.
 
-A worker that reaches its coordinator over loopback listens only there, until another machine connects. It then moves to
-the address by which that machine reached the coordinator.
+A graceful shutdown takes the full --patience time if the worker holds task outputs for a job that cannot move on: a job
+that was started with --detach, was interrupted, or has no other worker.
+
+A worker that connects to its coordinator over loopback (127.0.0.1) at first listens only on loopback. When another
+machine connects to the coordinator, the worker moves to the address that this machine connected to.
 """
 DRAIN_TIMEOUT_S = 60
 """The default drain timeout. Systemd kills a service 90 s after SIGTERM, and a worker may need 20 s to close."""
@@ -48,8 +50,8 @@ def add_parser(verbs: Commands) -> None:
         "--coordinator", metavar="HOST[:PORT]", help="addresses, separated by commas (default: $MRCORE_COORDINATOR)"
     )
     common.add_argument("--token-file", metavar="FILE", help="file with the cluster's join token")
-    common.add_argument("-j", "--workers", type=int, metavar="N", help="concurrent tasks (default: cores)")
-    common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
+    common.add_argument("-j", "--workers", type=int, metavar="N", help="concurrent tasks (default: one per core)")
+    common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available RAM)")
     common.add_argument("--dir", metavar="DIR", help="data directory (default: ~/.local/state/mrcore/worker-HOST)")
     common.add_argument("--disk", metavar="SIZE", help="disk budget for --dir (default: no limit)")
     common.add_argument(
@@ -57,7 +59,7 @@ def add_parser(verbs: Commands) -> None:
         type=int,
         default=DRAIN_TIMEOUT_S,
         metavar="SECONDS",
-        help=f"drain timeout after SIGTERM (default: {DRAIN_TIMEOUT_S})",
+        help=f"longest wait for a graceful shutdown after SIGTERM (default: {DRAIN_TIMEOUT_S})",
     )
     common.add_argument(
         "--idle-timeout", metavar="TIME", help="exit when no job has needed this worker for this long, such as 10m"
@@ -65,7 +67,7 @@ def add_parser(verbs: Commands) -> None:
     common.add_argument(
         "--scrub-interval",
         metavar="TIME",
-        help="how often stored datasets are verified; 0: never (default: 30s to 7d, by their size)",
+        help="how often to verify stored datasets, or 0 for never (default: 30s to 7d, depending on their size)",
     )
     add_verbose(parser)
     network.add_argument(
@@ -75,8 +77,10 @@ def add_parser(verbs: Commands) -> None:
         help="the worker's only listening port, used by other workers (default: $MRCORE_DATA_PORT, or the first "
         "free port from 7462)",
     )
-    network.add_argument("--advertise", metavar="HOST[:PORT]", help="address at which others reach the data port")
-    network.add_argument("--host", metavar="NAME", help="failure domain of this worker (default: the host name)")
+    network.add_argument("--advertise", metavar="HOST[:PORT]", help="address at which other workers reach --data-port")
+    network.add_argument(
+        "--host", metavar="NAME", help="name shared by workers that would fail together (default: the host name)"
+    )
     network.add_argument("--plain-data", action="store_true", help="send outputs without TLS; trusted networks only")
     network.add_argument("--pin", metavar="PIN", help="certificate pin, as printed by the coordinator")
 

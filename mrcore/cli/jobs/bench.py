@@ -24,15 +24,18 @@ mrcore bench --peer 'gnu=sort -o {output} {input}' -- sort names.txt
 mrcore bench --baseline report/bench.json -- run count.py corpus/
 """
 _NOTES = """\
-COMMAND is a batch command without -o, -j, --memory and --tmp. With only paths, the jobs are word count, exact and near
-deduplication, and quality filtering; on text files, also bigrams and the index. Every combination of the sweep options
-is run.
+To benchmark one job, put its mrcore command after --, without the options -o, -j, --memory and --tmp. The job runs with
+every combination of the values that you give to bench's own -j, --memory, --fraction and --cache.
 
-A peer's command is run by sh, with {input}, {output} and {workers} filled in. Reports show its name, not its command.
-Its output is compared with mrcore's, ignoring file names and compression.
+If you give only paths, bench runs its standard jobs: word count, exact and near deduplication, and quality filtering.
+On text files, it also counts bigrams and builds an inverted index.
 
-The exit status is 1 if mrcore's output differs between runs, or if all runs of a setting are slower than all baseline
-runs. If the job fails, bench exits with the job's status.
+--peer NAME=COMMAND times another program for comparison. bench fills in {input}, {output} and {workers} in the command,
+and runs it with sh. It compares the program's output with mrcore's, ignoring file names and compression. Reports show
+only NAME, not the command.
+
+The exit status is 1 if mrcore's output differs between runs. It is also 1 if, for some setting, even the fastest run is
+slower than the slowest run in the --baseline report. If the job fails, bench exits with the job's status.
 """
 
 
@@ -48,7 +51,9 @@ def add_parser(verbs: Commands) -> None:
         is_grouped=True,
     )
     parser.set_defaults(run=run, job_arguments=[])
-    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="input of the standard jobs")
+    parser.add_argument(
+        "paths", nargs="*", metavar="PATH", default=[], help="input for the standard jobs, such as word count"
+    )
     add = parser.common.add_argument
     add("-o", "--output", metavar="DIR", help="write bench.json and bench.html here")
     add("--overwrite", action="store_true", help="replace an existing report")
@@ -58,8 +63,8 @@ def add_parser(verbs: Commands) -> None:
     add("-q", "--quiet", action="store_true", help="show no progress")
     add_verbose(parser)
     add = parser.group("sweep").add_argument
-    add("-j", "--workers", metavar="LIST", help="worker processes, such as 1,2,4 (default: cores)")
-    add("--memory", metavar="LIST", help="memory budgets, such as 256MiB,2GiB (default: half of available)")
+    add("-j", "--workers", metavar="LIST", help="worker processes, such as 1,2,4 (default: one per core)")
+    add("--memory", metavar="LIST", help="memory budgets, such as 256MiB,2GiB (default: half of available RAM)")
     add("--fraction", metavar="LIST", help="fractions of the input, such as 0.1,0.5,1 (default: 1)")
     add("--cache", metavar="LIST", help="page cache before each run: warm (default), cold, or warm,cold")
     add = parser.group("measurement").add_argument

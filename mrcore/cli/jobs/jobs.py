@@ -31,17 +31,21 @@ WAIT_S = 5.0
 POLL_S = 0.05
 
 _HISTORY = """\
-The history is in $XDG_STATE_HOME/mrcore/jobs (default: ~/.local/state/mrcore/jobs) and keeps up to 200 jobs and
-512 MiB. Jobs without worker processes (-j 0) are not recorded. Jobs of 'mrcore serve' are recorded when they start, and
-kept as long as the service specifies. With --server or $MRCORE_SERVER, the commands query a service instead.
+mrcore keeps a history of jobs in $XDG_STATE_HOME/mrcore/jobs (default: ~/.local/state/mrcore/jobs), limited to 200 jobs
+and 512 MiB. Jobs that run without worker processes (-j 0) are not recorded.
+
+With --server or $MRCORE_SERVER, the jobs commands query a job service ('mrcore serve') instead of the local history. A
+service's jobs are recorded when they start, and the service's settings decide how long they are kept.
 """
 _LIST = """\
-States: queued (at a service), running, succeeded, failed, cancelled, interrupted, crashed (its process died), and
-detached (running on a cluster without its driver).
+A job's state is queued, running, succeeded, failed, cancelled, interrupted, crashed or detached. A queued job is
+waiting for the job service to start it. A crashed job's process has died. A detached job runs on a cluster without the
+process that started it.
 """
 _LOGS = """\
-Standard output gets what tasks printed or logged with ctx.log, and standard error a heading for each attempt. Worker
-output outside tasks is included unless --task or --failed is given.
+Everything that the tasks printed, or logged with ctx.log, goes to standard output. The heading of each task attempt
+goes to standard error. Anything that workers printed outside a task is included too, unless you pass --task or
+--failed.
 """
 
 
@@ -60,8 +64,8 @@ def add_parser(verbs: Commands) -> None:
         "--limit",
         type=int,
         metavar="N",
-        help=f"list the newest N jobs (default: {DEFAULT_LIST_LIMIT}; {TERMINAL_LIST_LIMIT} in a table on a "
-        "terminal, without a filter)",
+        help=f"list the newest N jobs (default: {DEFAULT_LIST_LIMIT}, or {TERMINAL_LIST_LIMIT} when an "
+        "unfiltered table is printed to a terminal)",
     )
     list_parser.add_argument("--state", choices=_STATES, metavar="STATE", help="only jobs in this state")
     list_parser.add_argument(
@@ -74,12 +78,20 @@ def add_parser(verbs: Commands) -> None:
     examples = "mrcore jobs logs last --failed\nmrcore jobs logs last --task map/0"
     logs = add_command(actions, "logs [options] JOB", "print the logs of a job's tasks", examples, _LOGS)
     logs.set_defaults(run=run_logs)
-    logs.add_argument("--task", metavar="PHASE/N", help="only this task: map/3, or by step, stage and task: p0.0.3")
+    logs.add_argument(
+        "--task", metavar="PHASE/N", help="show only this task, such as map/3, or p0.0.3 in the form STEP.STAGE.TASK"
+    )
     logs.add_argument("--failed", action="store_true", help="only attempts that failed or were lost")
     status = "The exit status is 1 if the job is still running after --wait."
     cancel = add_command(actions, "cancel [options] JOB", "cancel a job", "mrcore jobs cancel last", status)
     cancel.set_defaults(run=run_cancel)
-    cancel.add_argument("--wait", type=float, default=WAIT_S, metavar="SECONDS", help="time to wait (default: 5)")
+    cancel.add_argument(
+        "--wait",
+        type=float,
+        default=WAIT_S,
+        metavar="SECONDS",
+        help="how long to wait for the job to stop (default: 5)",
+    )
     cancel.add_argument("--keep", action="store_true", help="service only: keep finished work for 'mrcore jobs resume'")
     watch = add_command(
         actions, "watch [options] JOB", "show a job's progress, and exit with its status", "mrcore jobs watch last"
@@ -92,7 +104,12 @@ def add_parser(verbs: Commands) -> None:
     resume = add_command(actions, "resume [options] JOB", "resume a job on a service", "mrcore jobs resume last")
     resume.set_defaults(run=_run_served)
     for action in (show, logs, cancel, watch, output, resume):
-        action.add_argument("job", metavar="JOB", help="a job ID, a prefix of the ID or of its last part, or 'last'")
+        action.add_argument(
+            "job",
+            metavar="JOB",
+            help="a job ID, or 'last' for the latest job. A prefix of the ID, or of the part after its last hyphen, "
+            "is enough",
+        )
     for action in (list_parser, show, logs, cancel, watch, output, resume):
         action.set_defaults(run=_local_or_service(action.get_default("run")))
         action.add_argument("--server", metavar="URL", help="query this service (default: $MRCORE_SERVER)")

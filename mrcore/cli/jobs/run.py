@@ -40,12 +40,18 @@ mrcore run count.py -o counts/ corpus/
 mrcore run jobs.py:Grep corpus/ -- 'err(or)?'
 """
 _NOTES = """\
-NAME is a subclass of mrcore.MapReduce, or a function that takes the input paths and returns a dataset. It is optional
-if the file has one such class. Arguments after -- are passed as strings to the class, or to the function after the
-paths. The job can import modules from its own directory. With --reducers 0, only the map of a class runs, and its
-output keeps the input order. Scripts that read standard input run with 'mrcore streaming'.
+In JOB.py:NAME, NAME is a subclass of mrcore.MapReduce, or a function that takes the input paths and returns a dataset.
+You can omit NAME if the file has only one MapReduce class. The file can import modules from its own directory.
 
-In place of a dataset, the function may return write_kafka(..., run=False) or write_postgres(..., run=False).
+Arguments after -- are passed as strings. A class receives them in its constructor, and a function receives them after
+the input paths.
+
+With --reducers 0, a MapReduce class runs only its map method, and the output keeps the input order.
+
+To run mapper and reducer scripts that read standard input, use 'mrcore streaming'.
+
+To write to Kafka or PostgreSQL, your function can return dataset.write_kafka(..., run=False) or
+dataset.write_postgres(..., run=False).
 """
 
 
@@ -57,7 +63,8 @@ def add_parser(verbs: Commands) -> None:
         "run a batch job written in Python",
         _EXAMPLES,
         _NOTES,
-        about="Run a MapReduce class or a pipeline function, and print 'key TAB value' lines, sorted by key.",
+        about="Run a Python MapReduce class, or a function that returns a dataset. Print 'key TAB value' lines, "
+        "sorted by key.",
     )
     parser.set_defaults(run=run, job_arguments=[])
     parser.add_argument("job", metavar="JOB.py[:NAME]", help="Python file, and the class or function in it")
@@ -67,12 +74,21 @@ def add_parser(verbs: Commands) -> None:
         "--env", action="append", metavar="NAME", help="pass this environment variable to all workers"
     )
     job_group.add_argument(
-        "--file", action="append", metavar="FILE", help="ship a file to workers, for mrcore.data_file(NAME)"
+        "--file",
+        action="append",
+        metavar="FILE",
+        help="send a file to the workers, where your code finds it with mrcore.data_file(NAME)",
     )
-    job_group.add_argument("--verify", action="store_true", help="check on the data that combiners are associative")
-    job_group.add_argument("--combiner", choices=("on", "off"), default="on", help="off: shuffle all values uncombined")
     job_group.add_argument(
-        "--like-input", action="store_true", help="write documents and reports as the corpus commands do"
+        "--verify", action="store_true", help="test that combiners are associative on the job's data"
+    )
+    job_group.add_argument(
+        "--combiner", choices=("on", "off"), default="on", help="off: send all values to reducers without combining"
+    )
+    job_group.add_argument(
+        "--like-input",
+        action="store_true",
+        help="write unchanged copies of the kept documents, plus reports, as commands such as dedup do",
     )
     add_common(parser)
     add_server_output(parser)

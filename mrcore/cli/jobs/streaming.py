@@ -22,23 +22,29 @@ mrcore streaming -D mapreduce.job.reduces=8 -files map.py,stop.txt \\
 _NOTES = """\
 Use 'mrcore streaming' instead of 'hadoop jar hadoop-streaming.jar' or 'mapred streaming'. Programs read lines from
 standard input and write 'key TAB value' lines. A reducer gets its lines sorted by key, and a key's values in input
-order. Partitions, order, counters and variables such as map_input_file are Hadoop's.
+order. Partitioning, sort order, counters and environment variables such as map_input_file work as in Hadoop.
 
-A COMMAND runs without a shell: it is split at spaces and quotes, and | is an ordinary character. For a pipeline, write
-"sh -c 'a | b'". It runs in a directory of its own, with the shipped files and any files named in the command.
+Mapper, combiner and reducer commands run without a shell. A command is split into arguments at spaces and quotes, and |
+is an ordinary character. For a pipeline, write "sh -c 'a | b'".
 
-The memory budget covers mrcore's processes, not the programs. An attempt fails if its program exits with a status other
-than 0, is silent for mapreduce.task.timeout (10 minutes), floods standard error, or leaves processes behind.
+Each program runs in its own working directory. The directory contains the files sent with options such as -files, and
+any files named in the command.
+
+The memory budget (--memory) limits mrcore's own processes, but not your programs.
+
+A task attempt fails if its program exits with a nonzero status, writes 64 MiB to standard error, or leaves processes
+running. It also fails if the program is silent for longer than mapreduce.task.timeout (10 minutes by default).
 """
 _MULTI_VALUE_FLAGS = ("-input", "-file", "-cacheFile", "-cacheArchive")  # take all words up to the next option
 _PROPERTIES = {  # options that set a property and override -D
-    "-numReduceTasks": ("N", "part files (default: 1); 0: map tasks write them, unsorted"),
+    "-numReduceTasks": ("N", "number of output files (default: 1); with 0, the map output is written unsorted"),
     "-partitioner": ("NAME", "HashPartitioner (default) or KeyFieldBasedPartitioner"),
     "-inputformat": (
         "NAME",
-        "TextInputFormat (default), or NLineInputFormat: a map task for each line, as 'offset TAB line'",
+        "TextInputFormat (default), or NLineInputFormat, which gives each line to its own map task as 'offset TAB "
+        "line'",
     ),
-    "-outputformat": ("NAME", "only TextOutputFormat"),
+    "-outputformat": ("NAME", "only TextOutputFormat is supported"),
 }
 # Unsupported Hadoop options, each with the explanation for the error message.
 _REFUSED = {
@@ -83,9 +89,19 @@ def add_parser(verbs: Commands) -> None:
     )
     add("-o", "-output", dest="output", metavar="PATH", help="directory or URL for the part files")
     add("-mapper", metavar="CMD", help="program that turns input lines into key-value pairs")
-    add("-reducer", metavar="CMD", help="a program, aggregate, or NONE for no sort (default: write the sorted pairs)")
+    add(
+        "-reducer",
+        metavar="CMD",
+        help="a program, Hadoop's 'aggregate' reducer, or NONE to skip sorting (default: write the sorted map output)",
+    )
     add("-combiner", metavar="CMD", help="a reducer for the output of each map task")
-    add("-files", action="append", default=[], metavar="PATH", help="ship files, directories or URLs: a.py,b#name")
+    add(
+        "-files",
+        action="append",
+        default=[],
+        metavar="PATH",
+        help="files, directories or URLs to copy to each task, as in a.py,b#name, where #name renames the copy",
+    )
     add(
         "-D",
         action="append",
@@ -96,19 +112,25 @@ def add_parser(verbs: Commands) -> None:
     )
     add("--overwrite", action="store_true", help="replace existing output")
     add("--resume", action="store_true", help="resume the job in -output; do nothing if it is done")
-    add("-j", "--workers", type=int, metavar="N", help="tasks that run at a time (default: cores)")
-    add("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
+    add("-j", "--workers", type=int, metavar="N", help="tasks that run at a time (default: one per core)")
+    add("--memory", metavar="SIZE", help="total memory budget (default: half of available RAM)")
     add = parser.group("Hadoop").add_argument
     for flag, (metavar, text) in _PROPERTIES.items():
         add(flag, metavar=metavar, help=text)
-    add("-file", action="append", default=[], metavar="PATH", help="ship a file or directory; may be repeated")
+    add(
+        "-file",
+        action="append",
+        default=[],
+        metavar="PATH",
+        help="copy a file or directory to each task; may be repeated",
+    )
     add("-cacheFile", action="append", dest="files", metavar="PATH", help="the same as -files")
     add(
         "-archives",
         action="append",
         default=[],
         metavar="PATH",
-        help="ship and unpack tar or zip files: a.zip,b.tgz#name",
+        help="tar or zip files to unpack for each task, as in a.zip,b.tgz#name",
     )
     add("-cacheArchive", action="append", dest="archives", metavar="PATH", help="the same as -archives")
     add(
@@ -118,7 +140,13 @@ def add_parser(verbs: Commands) -> None:
         metavar="FILE",
         help="read properties from Hadoop's XML; -D overrides them",
     )
-    add("-cmdenv", action="append", default=[], metavar="NAME=VALUE", help="set a variable for the programs")
+    add(
+        "-cmdenv",
+        action="append",
+        default=[],
+        metavar="NAME=VALUE",
+        help="set an environment variable for the programs",
+    )
     add("--env", action="append", metavar="NAME", help="pass on an environment variable, such as a secret")
     add("-jobconf", action="append", default=[], metavar="NAME=VALUE", help="the same as -D")
     add_compression(parser.group("input"))

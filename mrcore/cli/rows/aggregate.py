@@ -86,7 +86,7 @@ def add_parser(verbs: Commands) -> None:
         "--top",
         type=int,
         metavar="K",
-        help="keep the K groups with the largest --sort aggregate (default: the first); with :asc, the smallest",
+        help="keep the top K groups by the first aggregate, or by the one in --sort (add :asc there for the bottom K)",
     )
     add_rows(parser)
     add_partition_by(parser)

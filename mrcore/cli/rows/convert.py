@@ -29,16 +29,19 @@ mrcore convert --follow --state copy.state kafka://localhost:9092/clicks \\
 """
 _NOTES = f"""\
 {STEPS_HELP}
-With --follow, only --where and --select apply. With --sort, -o DIR gets one part, unless -R asks for several, each of
-which is sorted on its own.
+With --follow, you can use --where and --select, but not --unique, --sort or --sample.
+
+With --sort, an output directory gets a single sorted file. If you ask for several files with -R, each file is sorted
+separately.
 """
 
 
 def add_parser(verbs: Commands) -> None:
     """Registers ``mrcore convert``."""
     about = (
-        "Convert rows to CSV, TSV, JSON Lines, Parquet or Arrow, in input order, and optionally filter, sort or sample "
-        "them. Each CSV file gets a header line. From CSV to CSV, plain numbers are copied verbatim."
+        "Convert rows to CSV, TSV, JSON Lines, Parquet or Arrow, in input order, and optionally filter, sort or "
+        "sample them. Each CSV file gets a header line. From CSV to CSV, plain numbers keep their spelling, such as "
+        "10.50."
     )
     summary = "filter, sort and sample rows, or change their format"
     parser = add_verb(verbs, "convert [options] [PATH ...]", summary, _EXAMPLES, _NOTES, about=about)

@@ -23,9 +23,11 @@ mrcore describe --select amount --where 'year > 2024' --percentiles 50,99 s/
 mrcore describe --percentiles none --json events.parquet
 """
 _NOTES = f"""\
-count is the number of values that are not null, and std the sample standard deviation. A percentile is the value whose
-rank is nearest. Statistics of numbers are computed as floats. Percentiles are exact, so each column of numbers or times
-is sorted; '--percentiles none' sorts nothing.
+In the output, 'count' is the number of non-null values, and 'std' is the sample standard deviation. Statistics of
+numeric columns are computed in floating point.
+
+Percentiles are exact: each is the column's value at the nearest rank, without interpolation. Computing them sorts every
+numeric or time column. To skip the sorting, pass '--percentiles none'.
 
 {CONDITIONS_HELP}"""
 _COUNTS = ("count", "null_count")
@@ -38,8 +40,8 @@ _TERMINAL_DIGITS = 6  # significant digits shown for a mean or a standard deviat
 def add_parser(verbs: Commands) -> None:
     """Registers ``mrcore describe``."""
     about = (
-        "Print the type, count, nulls, minimum, maximum, mean, standard deviation and percentiles of each column: on a "
-        "terminal as a table, and otherwise as CSV."
+        "Print the type, count, nulls, minimum, maximum, mean, standard deviation and percentiles of each column. The "
+        "output is a table on a terminal, and CSV otherwise."
     )
     usage = "describe [options] [PATH ...]"
     parser = add_verb(verbs, usage, "print statistics of each column", _EXAMPLES, _NOTES, about=about)
@@ -54,8 +56,10 @@ def add_parser(verbs: Commands) -> None:
         help="percentiles to compute, or 'none' (default: 25,50,75)",
     )
     common.add_argument("--json", action="store_true", help="print JSON")
-    common.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: cores; 0: none)")
-    common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
+    common.add_argument(
+        "-j", "--workers", type=int, metavar="N", help="worker processes, 0 for none (default: one per core)"
+    )
+    common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available RAM)")
     add_verbose(parser)
     add_raw_control_chars(parser.group("output"))
     add_compression(add_rows(parser))

@@ -41,13 +41,13 @@ _ROWS = 10
 def add_parser(verbs: Commands) -> None:
     """Registers ``mrcore head``."""
     about = (
-        "Print the first rows: on a terminal as a table that fits its width, and otherwise as CSV. Without row "
-        "options, only the start of the input is read, even if it is compressed."
+        "Print the first rows as a table that fits the terminal, or as CSV if the output is redirected. Only the "
+        "start of the input is read, even if it is compressed, unless you use options such as --where or --sort."
     )
     parser = add_verb(verbs, "head [options] [PATH ...]", "print the first rows", _EXAMPLES, STEPS_HELP, about=about)
     parser.set_defaults(run=run, output=None)
     parser.common.add_argument(
-        "-n", "--rows", type=int, metavar="N", help=f"number of rows (default: {_ROWS}, or all of --sample N)"
+        "-n", "--rows", type=int, metavar="N", help=f"rows to print (default: {_ROWS}, or N with --sample N)"
     )
     add_row_steps(parser)
     parser.common.add_argument(

@@ -24,8 +24,9 @@ mrcore join --left-on user.id --right-on id --how left events.jsonl users.csv
 mrcore join --on id --how anti new.csv old.csv
 """
 _NOTES = """\
-The two inputs may differ in format. For several files on one side, use a directory or a quoted pattern. The input with
-fewer rows per key should come second.
+The two inputs may have different formats. To use several files as one input, give a directory or a quoted glob pattern.
+
+Put the input with fewer rows per key second, because the join holds all of that input's rows for a key at once.
 """
 
 

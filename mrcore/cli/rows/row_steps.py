@@ -28,9 +28,9 @@ conditions (--where), as in SQL:
   functions: abs length lower upper date year month day hour minute
 """
 STEPS_HELP = f"""\
-Row options apply in the following fixed order: --where, --select, --unique, --sort, --sample. All but --sort keep
-the order of the rows. --sort is stable, and null is its smallest value. A sample depends on the seed and the input, but
-not on the workers.
+Options apply in this fixed order: --where, --select, --unique, --sort, --sample. Only --sort reorders rows. The sort is
+stable, and treats null as the smallest value. --sample picks the same rows for the same input and --seed, with any
+number of workers.
 
 {CONDITIONS_HELP}"""
 _HASHES = 1 << 63  # the number of values of Expr.hash(), and of its seeds

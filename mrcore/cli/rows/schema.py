@@ -19,8 +19,11 @@ mrcore schema --json sales/
 mrcore schema kafka://localhost:9092/clicks
 """
 _NOTES = """\
-A column of type json may hold any value. Nested fields are named by path, such as user.name. A last line shows the CSV
-dialect if it is not the default. To disable type inference, save the output, edit it, and pass it to --schema.
+The output names nested fields by their path, such as user.name. A column of type json may hold any value. If a CSV file
+has a non-default dialect, such as another delimiter, the last line shows it.
+
+To set the types yourself, save this command's output to a file, edit it, and pass the file to other commands with
+--schema. This disables type inference.
 """
 
 

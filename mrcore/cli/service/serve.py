@@ -24,12 +24,14 @@ if TYPE_CHECKING:
     from mrcore.service.settings import Settings
 
 _NOTES = """\
-The service prints a link that signs in one browser. Jobs keep running when it stops, and it finds them on restart.
+At startup, the service prints a link that signs one browser in to the dashboard. If the service stops, its jobs keep
+running, and it finds them again when it restarts.
 
 Unless --no-bundles is given, anyone who may submit a job can run any code as the service's user. Create tokens with
 'mrcore token new --scope SCOPE'.
 
-Jobs reach the URLs under an --allow with the credentials in the service's environment, and with its --store settings.
+When a job accesses a URL that --allow permits, it uses the service's --store settings and the credentials in the
+service's environment.
 
 servers for --allow:
   kafka://HOST:PORT[,HOST:PORT]          all topics, except internal ones
@@ -67,7 +69,7 @@ def add_parser(verbs: Commands) -> None:
         action="append",
         default=[],
         metavar="DIR",
-        help="serve this view or directory of views; it need not exist yet",
+        help="serve this materialized view, or directory of views; it need not exist yet",
     )
     add_state(common)
     add_verbose(parser)
@@ -89,23 +91,29 @@ def add_parser(verbs: Commands) -> None:
     )
     jobs.add_argument("--coordinator", metavar="HOST[:PORT]", help="run jobs on this cluster")
     jobs.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
-    limits.add_argument("--running", type=int, default=2, metavar="N", help="concurrent jobs (default: 2)")
-    limits.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
-    limits.add_argument("--queued", type=int, default=10_000, metavar="N", help="queued jobs (default: 10000)")
-    limits.add_argument("--streams", type=int, default=8, metavar="N", help="concurrent streams (default: 8)")
+    limits.add_argument("--running", type=int, default=2, metavar="N", help="maximum concurrent jobs (default: 2)")
+    limits.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available RAM)")
+    limits.add_argument("--queued", type=int, default=10_000, metavar="N", help="maximum queued jobs (default: 10000)")
+    limits.add_argument("--streams", type=int, default=8, metavar="N", help="maximum concurrent streams (default: 8)")
     limits.add_argument(
-        "--max-restarts", type=int, default=5, metavar="N", help="consecutive restarts of a stream (default: 5)"
+        "--max-restarts", type=int, default=5, metavar="N", help="maximum consecutive restarts of a stream (default: 5)"
     )
     limits.add_argument(
-        "--rate", type=float, default=500, metavar="N", help="writes per second per token (default: 500)"
+        "--rate", type=float, default=500, metavar="N", help="write requests per second per token (default: 500)"
     )
-    limits.add_argument("--keep-jobs", type=int, default=100_000, metavar="N", help="jobs in history (default: 100000)")
+    limits.add_argument(
+        "--keep-jobs", type=int, default=100_000, metavar="N", help="jobs to keep in the history (default: 100000)"
+    )
     limits.add_argument("--keep-for", default="90d", metavar="TIME", help="retention of finished jobs (default: 90d)")
 
 
 def add_state(group: argparse._ActionsContainer) -> None:
     """Adds ``--state``, the base directory for the service's state."""
-    group.add_argument("--state", metavar="DIR", help="overrides $XDG_STATE_HOME (default: ~/.local/state)")
+    group.add_argument(
+        "--state",
+        metavar="DIR",
+        help="base directory for the job service's state (default: $XDG_STATE_HOME, or ~/.local/state)",
+    )
 
 
 def use_state(arguments: argparse.Namespace) -> None:

@@ -30,14 +30,22 @@ mrcore submit --wait sort -t, -k3,3nr -o sorted.csv sales.csv
 mrcore submit streaming -files m.py -mapper m.py -input logs/ -output out/
 """
 _NOTES = """\
-Paths refer to the service's machine. Relative paths start at its first allowed directory, or at the current one if you
-run the service on this machine. The service reaches URLs with its own settings and credentials. JOB.py is uploaded with
-the Python files and packages in its directory, and so are the shipped files of a streaming job. Models and tokenizers
-must be files on the service's machine. --key is the idempotency key, so use -k for sort keys.
+Paths refer to the service's machine. A relative path starts at the service's first --allow directory, or at your
+current directory if you run the service on this machine. The service accesses URLs with its own settings and
+credentials.
 
-sort -c fails the job if the input is unsorted. grep runs on the service's machine and prints absolute paths; without a
-match the job succeeds, but --wait exits with 1. For streaming, -cmdenv is hidden from viewers, a -D whose name looks
-secret is rejected, and --wait prints the counters.
+'submit run' uploads JOB.py together with the Python files and packages in its directory. 'submit streaming' uploads the
+files named by options such as -files. Models and tokenizers are not uploaded, and must be files on the service's
+machine.
+
+With 'submit sort', give sort keys with -k, because --key is the submission's idempotency key. A job that checks the
+order (-c) fails if the input is unsorted.
+
+'submit grep' searches on the service's machine and prints absolute paths. If nothing matches, the job succeeds, but
+with --wait the command exits with status 1.
+
+With 'submit streaming', pass secrets with -cmdenv, which is hidden from people who view the job. A -D property whose
+name suggests a secret is rejected. With --wait, the command prints the job's counters.
 """
 # Handled by submit itself, not sent to the service.
 _CLIENT_OPTIONS = ("json", "progress", "quiet", "verbose", "token-file")
@@ -97,8 +105,12 @@ def _add_options(parser: Parser) -> None:
     add("--wait", action="store_true", help="wait for the job and exit with its status")
     add("--priority", type=int, metavar="N", help="priority among your queued jobs; highest first")
     add("--name", metavar="TEXT", help="name shown in the job list")
-    add("--on-server", action="store_true", help="JOB.py is in the service's --jobs-dir; upload no shipped files")
-    add("--key", dest="submission_key", metavar="TEXT", help="idempotency key: resubmitting returns the first job")
+    add(
+        "--on-server",
+        action="store_true",
+        help="upload nothing: use JOB.py from the service's --jobs-dir, and other files from its machine",
+    )
+    add("--key", dest="submission_key", metavar="TEXT", help="idempotency key: reusing it returns the original job")
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:

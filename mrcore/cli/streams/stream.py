@@ -20,10 +20,11 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.streaming.runner.control import Ended
 
-_NOTES = "A stopped or killed stream resumes when it is started with the same --state, with exactly-once output."
+_NOTES = "To resume a stopped or killed stream, start it with the same --state. Each row is still written exactly once."
 _LIST = """\
-The stream that started or ended most recently is listed last. Its status is running, drained (ended permanently),
-stopped, failed, interrupted or crashed. The last four can be resumed once any error is fixed.
+The stream that started or ended most recently is listed last. Each stream's status is running, drained (ended
+permanently), stopped, failed, interrupted or crashed. You can resume a stream in any of the last four states, once you
+have fixed any error.
 """
 
 
@@ -37,8 +38,8 @@ def add_parser(verbs: Commands) -> None:
         ("show", "show a stream's progress, watermark and lag", run_show),
         ("stop", "stop a stream so that it can be resumed", run_stop),
         ("drain", "emit all pending rows and end a stream permanently", run_drain),
-        ("inspect", "show a stream's checkpoint and epochs", run_inspect),
-        ("replay", "recompute an epoch and compare it with the output", run_replay),
+        ("inspect", "show a stream's checkpoint and micro-batches (epochs)", run_inspect),
+        ("replay", "rerun a micro-batch and compare it with the output", run_replay),
     ):
         usage = f"{name} [options] STATE"
         example = f"mrcore stream {name} clicks.state"
@@ -53,7 +54,12 @@ def add_parser(verbs: Commands) -> None:
         if takes_url:
             add_store(parser)
         add_verbose(parser)
-    parser.add_argument("epoch", metavar="N", type=int, help="an epoch after the last checkpoint; 'inspect' lists them")
+    parser.add_argument(
+        "epoch",
+        metavar="N",
+        type=int,
+        help="number of an epoch (micro-batch) since the last checkpoint, as listed by 'mrcore stream inspect'",
+    )
     for name in ("list", "show", "inspect"):
         actions.choices[name].add_argument("--json", action="store_true", help="print JSON")
     add_verbose(list_parser)

@@ -28,13 +28,15 @@ mrcore stream run clicks.py 'logs/*.csv' -o clicks/ --state clicks.state
 mrcore stream run jobs.py:errors app.log --state errors.state -- 'err(or)?'
 """
 _NOTES = """\
-NAME is a function that takes the input paths and returns a dataset read with follow=True, or a sink created with
-run=False. It is optional if the file has one function. Arguments after -- are passed as strings after the paths.
+In JOB.py:NAME, NAME is a function that takes the input paths, followed by any arguments after -- as strings. It returns
+a dataset read with follow=True, or the result of a call such as write_csv(..., run=False). You can omit NAME if the
+file has only one function.
 
-Ctrl-C, SIGTERM and 'mrcore stream stop' stop the stream, and the same command resumes it. A second Ctrl-C kills it,
-which is also safe: each row is written exactly once.
+To stop the stream, use Ctrl-C, SIGTERM or 'mrcore stream stop'. To resume it, run the original command again. A second
+Ctrl-C kills the stream, which is also safe: each row is still written exactly once.
 
-With --state s3://bucket/name/ and --standby, the same command on a second machine takes over when the first one ends.
+For failover, keep the state in an object store (--state s3://bucket/name/), and run the same command with --standby on
+a second machine. It takes over when the first process ends.
 """
 
 
@@ -49,7 +51,7 @@ def add_run(actions: Commands) -> None:
     common = parser.common
     output = parser.group("output")
     common.add_argument("--state", metavar="DIR", required=True, help="checkpoint directory or URL, to resume from")
-    common.add_argument("-o", "--output", metavar="DIR", help="directory, topic or database to write the dataset to")
+    common.add_argument("-o", "--output", metavar="DIR", help="directory, Kafka topic or database to write to")
     common.add_argument(
         "--drain",
         action="store_true",

@@ -26,12 +26,15 @@ mrcore view get totals/ DE --top 3 --by total
 
 def add_parser(verbs: Commands) -> None:
     """Registers ``mrcore view`` and its subcommands."""
-    about = "Query and rebuild views. A view serves key lookups from a batch result, a stream, or both."
+    about = (
+        "Query and rebuild materialized views. A view stores the results of a batch job, a stream or both, so "
+        "that you can look them up by key."
+    )
     actions = add_command(verbs, "view COMMAND ...", "query and rebuild materialized views", about=about).add_commands()
     list_parser = add_command(actions, "list [options] [DIR ...]", "list views", "mrcore view list")
     list_parser.set_defaults(run=run_list)
     list_parser.add_argument(
-        "views", nargs="*", metavar="DIR", help="a view or a directory of views (default: . and views)"
+        "views", nargs="*", metavar="DIR", help="a view or a directory of views (default: ./ and ./views/)"
     )
     show = add_command(actions, "show [options] VIEW", "show a view's columns and parts", "mrcore view show counts/")
     show.set_defaults(run=run_show)
@@ -40,19 +43,27 @@ def add_parser(verbs: Commands) -> None:
         "get [options] VIEW [KEY ...]",
         "look up rows by key, prefix or rank",
         _GET,
-        "The exit status is 1 if KEY is not found. The view's version, cut (the last epoch in its batch part) and "
-        "watermark go to standard error.",
+        "The exit status is 1 if KEY is not found.\n\nA line on standard error says how current the view is. It gives "
+        "the view's version, its cut (the last micro-batch of the stream that a rebuild covered) and its watermark "
+        "(the event time that the stream has reached).",
     )
     get.set_defaults(run=run_get)
     for action in (show, get):
         action.add_argument("view", metavar="VIEW", help="the view's directory or name")
-        action.add_argument("--views", action="append", metavar="DIR", help="search path (default: . and views)")
+        action.add_argument(
+            "--views",
+            action="append",
+            metavar="DIR",
+            help="where to look for a view by name (default: ./ and ./views/)",
+        )
     get.add_argument("key", nargs="*", metavar="KEY", default=[], help="values of the leading key columns")
-    get.add_argument("--prefix", metavar="TEXT", help="prefix of the next key column")
+    get.add_argument(
+        "--prefix", metavar="TEXT", help="match rows whose next key column, after any KEY values, starts with this text"
+    )
     get.add_argument("--top", type=int, metavar="K", help="return the K rows with the largest values")
     get.add_argument("--by", metavar="COLUMN", help="column by which --top ranks")
     get.add_argument("--limit", type=int, default=100, metavar="N", help="maximum number of rows (default: 100)")
-    get.add_argument("-q", "--quiet", action="store_true", help="omit the 'as of' line")
+    get.add_argument("-q", "--quiet", action="store_true", help="omit the line that says how current the view is")
     for action in (list_parser, show, get):
         action.add_argument("--json", action="store_true", help="print JSON")
         add_verbose(action)

@@ -27,31 +27,45 @@ mrcore view rebuild views/ --state counts.state   # first time, without at=
 mrcore view rebuild words/ jobs.py:words corpus/
 """
 _NOTES = """\
-By default the job comes from the view's running stream. JOB.py is as for 'mrcore stream run': inputs with follow=True
-are read up to the stream's current offsets, and a dataset without such inputs creates a view without a stream.
+By default, the rebuild runs the same program as the running stream that updates the view. To use another function, pass
+JOB.py:NAME, as you would to 'mrcore stream run'.
 
-Readers see the old version until the new one is complete, so interrupting a rebuild is safe. With --every, a failure
-after the first rebuild is reported and retried at the next interval.
+A rebuild reads each input that has follow=True up to the position that the stream has reached. If your function has no
+such input, the result is a batch-only view, which no stream updates.
+
+Interrupting a rebuild is safe, because readers see the old version of the view until the new one is complete.
+
+With --every, a failed rebuild is reported and tried again at the next interval. Only a failure of the first rebuild
+ends the command.
 """
 
 
 def add_rebuild(actions: Commands) -> None:
     """Registers ``mrcore view rebuild``."""
     usage = "rebuild [options] VIEW [JOB.py[:NAME] [PATH ...]]"
-    parser = add_command(actions, usage, "recompute the batch part of a view", _EXAMPLES, _NOTES)
+    parser = add_command(actions, usage, "recompute a view's results with a batch job", _EXAMPLES, _NOTES)
     parser.set_defaults(run=run, job_arguments=[])
     parser.add_argument("view", metavar="VIEW", help="the view's directory or name")
-    parser.add_argument("job", nargs="?", metavar="JOB.py[:NAME]", help="the function (default: the stream's)")
+    parser.add_argument(
+        "job",
+        nargs="?",
+        metavar="JOB.py[:NAME]",
+        help="function that computes the view (default: the one that the view's stream runs)",
+    )
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="the function's input files")
     parser.add_argument("--every", metavar="TIME", help="repeat at this interval, such as 1h, until Ctrl-C")
-    parser.add_argument("--views", action="append", metavar="DIR", help="search path (default: . and views)")
-    parser.add_argument("--state", metavar="DIR", help="the stream's state (default: recorded in the view)")
+    parser.add_argument(
+        "--views", action="append", metavar="DIR", help="where to look for a view by name (default: ./ and ./views/)"
+    )
+    parser.add_argument(
+        "--state", metavar="DIR", help="the stream's state directory (default: the one recorded in the view)"
+    )
     parser.add_argument("--name", metavar="NAME", help="view name, if the stream has several or there is no stream")
     parser.add_argument(
         "--overwrite", action="store_true", help="replace a view that has a different name or belongs to another stream"
     )
-    parser.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: cores)")
-    parser.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
+    parser.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: one per core)")
+    parser.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available RAM)")
     parser.add_argument("-q", "--quiet", action="store_true", help="do not report new versions")
     add_verbose(parser)
 

@@ -19,7 +19,10 @@ mrcore distinct --approx --tokenizer unicode --lower corpus/
 
 def add_parser(verbs: Commands) -> None:
     """Registers ``mrcore distinct``."""
-    about = "Print the number of distinct words or lines, or with --values each of them once, sorted bytewise."
+    about = (
+        "Print the number of distinct words or lines. With --values, print the distinct words or lines "
+        "themselves, sorted bytewise."
+    )
     parser = add_verb(verbs, "distinct [options] [PATH ...]", "count distinct words or lines", _EXAMPLES, about=about)
     parser.set_defaults(run=run)
     common = parser.common

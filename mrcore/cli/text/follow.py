@@ -47,10 +47,16 @@ def add_follow(parser: Parser, *, counts: bool = True) -> None:
     """
     group = parser.group("streaming")
     if counts:
-        group.add_argument("--follow", action="store_true", help="follow files or a topic, and print updated counts")
-        group.add_argument("--every", metavar="TIME", help="update interval, such as 500ms or 1m (default: 1s)")
+        group.add_argument(
+            "--follow",
+            action="store_true",
+            help="keep reading growing files or a Kafka topic, and print updated counts",
+        )
+        group.add_argument(
+            "--every", metavar="TIME", help="how often --follow prints counts, such as 500ms or 1m (default: 1s)"
+        )
     else:
-        group.add_argument("--follow", action="store_true", help="copy the messages of a topic as they arrive")
+        group.add_argument("--follow", action="store_true", help="copy a Kafka topic's messages as they arrive")
     group.add_argument("--state", metavar="DIR", help="checkpoint directory or URL, to resume after a restart")
     group.add_argument("--drain", action="store_true", help="read the existing input, then end the stream permanently")
     add_stream_options(group)

@@ -28,18 +28,26 @@ mrcore grep -oE 'user=[a-z0-9]+' logs/*.gz
 mrcore grep -F -w -f ids.txt --output found.txt s3://bucket/logs/
 """
 _NOTES = """\
-PATTERN is a basic regular expression, unless -E or -F is given. Each of its lines is a separate pattern. Text is
-matched byte by byte, so -i, -w and classes such as [[:alpha:]] cover only ASCII. With --unicode or --encoding it is
-matched by characters, as with LC_ALL=C.UTF-8. Back-references are not supported. Most Unicode patterns, and those with
-a large automaton, such as 'a.{30}b.*c', need RE2 from the 'arrow' extra; -o is then rejected if RE2 could miss the
-longest match. A bytewise search for any number of fixed strings needs no extra.
+PATTERN is a basic regular expression, unless -E or -F is given. If it has several lines, each line is a separate
+pattern. Back-references are not supported.
+
+By default, text is matched byte by byte, so -i, -w and classes such as [[:alpha:]] cover only ASCII. With --unicode or
+--encoding, text is matched by characters, as with LC_ALL=C.UTF-8.
+
+Some searches need the RE2 regex library, which is installed with mrcore[arrow]. These are most --unicode searches, and
+patterns that compile to a large automaton, such as 'a.{30}b.*c'. A byte-by-byte search for fixed strings never needs
+RE2, however many strings there are.
+
+-o must print the longest match, which the RE2 library does not always find. In a search that uses RE2, mrcore therefore
+rejects -o if the pattern could give a shorter match.
 
 PATH is a file, a directory, a quoted glob, a URL, or - for standard input. Compressed files are decompressed. A
-directory is searched recursively in path order, by default including symlinks to files. Files are searched in parallel,
-and so are the parts of a large file; the output is in input order.
+directory is searched recursively in path order. By default, the search includes symlinks to files.
 
-The exit status is 0 if a line was selected, 1 if none was, and 2 after an error, unless -q has found a line. A file
-that cannot be read does not stop the search of the others.
+mrcore searches several files, or several parts of a large file, in parallel. The output is still in input order.
+
+The exit status is 0 if a line was selected, 1 if none was, and 2 after an error. With -q, a selected line gives status
+0 even after an error. If a file cannot be read, the other files are still searched.
 """
 _REFUSALS = {
     ("-P", "--perl-regexp"): "use -E, with [0-9] for \\d; for \\K or look-around, pipe the output of -o through cut",
@@ -72,7 +80,9 @@ class _AppendNameRule(argparse._AppendAction):
 
 def add_parser(verbs: Commands) -> None:
     """Registers ``mrcore grep``."""
-    about = "Print the lines that match a pattern. The options and the output are those of GNU grep -a with LC_ALL=C."
+    about = (
+        "Print the lines that match a pattern. The options and output are the same as for GNU grep -a under LC_ALL=C."
+    )
     parser = add_command(
         verbs,
         "grep [options] PATTERN [PATH ...]",
@@ -99,8 +109,8 @@ def add_parser(verbs: Commands) -> None:
     _add_output(parser)
     _add_input(parser)
     add = parser.group("execution").add_argument
-    add("-j", "--workers", type=int, metavar="N", help="search in at most N threads (default: cores)")
-    add("--memory", metavar="SIZE", help="memory budget (default: half of available)")
+    add("-j", "--workers", type=int, metavar="N", help="search in at most N threads (default: one per core)")
+    add("--memory", metavar="SIZE", help="memory budget (default: half of available RAM)")
     add("--verbose", action="store_true", help="show internal tracebacks on errors")
     _add_ignored(parser)
 
@@ -122,7 +132,7 @@ def _add_patterns(parser: Parser) -> None:
     )
     add("-w", "--word-regexp", action="store_true", help="match only whole words")
     add("-x", "--line-regexp", action="store_true", help="match only whole lines")
-    add("--unicode", action="store_true", help="match the characters of UTF-8, not bytes")
+    add("--unicode", action="store_true", help="match UTF-8 characters instead of bytes")
     add("--no-ignore-case", action="store_false", dest="ignore_case", default=False, help="undo -i")
 
 
@@ -177,7 +187,12 @@ def _add_output(parser: Parser) -> None:
 def _add_input(parser: Parser) -> None:
     group = parser.group("input")
     add = group.add_argument
-    add("-r", "--recursive", action="store_true", help="skip symlinks in directories; the default PATH is .")
+    add(
+        "-r",
+        "--recursive",
+        action="store_true",
+        help="search directories without following symlinks in them; without a PATH, search the current directory",
+    )
     add("-R", "--dereference-recursive", action="store_true", help="like -r, but follow all symlinks")
     add("--include", action=_AppendNameRule, metavar="GLOB", help="search only the files whose name matches")
     add("--exclude", action=_AppendNameRule, metavar="GLOB", help="skip the files whose name matches")

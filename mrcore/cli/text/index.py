@@ -20,8 +20,10 @@ def add_parser(verbs: Commands) -> None:
         "index [options] [PATH ...]",
         "build an inverted index",
         _EXAMPLES,
-        "In file names, backslash, TAB, LF, CR and comma are escaped with a backslash.\n",
-        about="Build an inverted index: 'word TAB file,file,...' lines, sorted bytewise, with files in path order.",
+        "If a file name contains a backslash, TAB, LF, CR or comma, the output escapes that character with a "
+        "backslash.\n",
+        about="Build an inverted index, which lists the files that contain each word. Print 'word TAB file,file,...' "
+        "lines, with words sorted bytewise and files by path.",
     )
     parser.set_defaults(run=run)
     parser.common.add_argument("--counts", action="store_true", help="add frequencies: 'word TAB file:count,...'")

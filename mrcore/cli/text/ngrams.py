@@ -17,7 +17,10 @@ mrcore ngrams -n 1-3 --lower --min-count 10 -o ngrams/ corpus/
 
 def add_parser(verbs: Commands) -> None:
     """Registers ``mrcore ngrams``."""
-    about = "Count n-grams: N consecutive words of a line, joined by spaces. Print 'ngram TAB count', sorted bytewise."
+    about = (
+        "Count n-grams, which are sequences of N consecutive words in a line. Print 'ngram TAB count' lines, "
+        "sorted bytewise, with spaces between the words."
+    )
     parser = add_verb(verbs, "ngrams [options] [PATH ...]", "count sequences of words", _EXAMPLES, about=about)
     parser.set_defaults(run=run)
     parser.common.add_argument("-n", default="2", metavar="N[-M]", help="words per n-gram, or a range (default: 2)")

@@ -32,15 +32,21 @@ mrcore sort -o sorted/ --reducers 16 --resume huge.txt
 mrcore sort --record-size 100 --record-key 0:10 -o out.bin in.bin
 """
 _NOTES = """\
-KEY is START[,END], each written FIELD[.CHAR][LETTERS] and counted from 1. Without END, the key runs to the end of the
-line. LETTERS are ordering options (bdfghiMnrV), which replace the global ones for that key. Lines with equal keys are
-compared by all of their bytes, unless -s or -u is given.
+A sort key (-k) has the form START[,END]. For example, -k2,2 sorts by the second field, and -k2 by everything from that
+field to the end of the line. START and END are each written FIELD[.CHAR], and both numbers count from 1.
+
+Either position in a sort key may be followed by ordering letters (bdfghiMnrV), which replace the global ordering
+options for that key. For example, -k3,3nr sorts by the third field numerically, in reverse.
+
+When two lines have equal keys, the whole lines are compared byte by byte, unless -s or -u is given.
 
 FILE is a file, or - for standard input. Compressed files are decompressed. With --executor cluster, HOST:PATH is a file
-on a worker and cluster:NAME is a cluster dataset.
+on a worker, and cluster:NAME is a dataset stored on the workers.
 
-The SIZE of -S is in KiB, unless it ends in b, K, M, G, T, P, E or % (of physical memory). The exit status is 1 if -c or
--C finds a line out of order, and 2 after an error.
+A plain number after -S is in KiB. For another unit, add b (bytes), K, M, G, T, P or E, or % for a percentage of
+physical memory.
+
+The exit status is 1 if -c or -C finds a line out of order, and 2 after an error.
 """
 _ORDERINGS = {
     "b": ("--ignore-leading-blanks", "skip blanks at the start of a key"),
@@ -89,7 +95,7 @@ _UNITS = "bKMGTPE"
 
 def add_parser(verbs: Commands) -> None:
     """Registers ``mrcore sort``."""
-    about = "Sort lines. The options and the output are those of GNU sort with LC_ALL=C."
+    about = "Sort lines, with the same options and output as GNU sort under LC_ALL=C."
     parser = add_command(
         verbs,
         "sort [options] [FILE ...]",
@@ -114,18 +120,19 @@ def add_parser(verbs: Commands) -> None:
         action="append",
         dest="outputs",
         metavar="PATH",
-        help="a file to replace, which may be an input; or DIR/ for ordered part files (default: standard output)",
+        help="output file, which may replace an input, or DIR/ to write several files in order (default: standard "
+        "output)",
     )
-    add("-S", "--buffer-size", action="append", metavar="SIZE", help="memory budget (default: half of available)")
+    add("-S", "--buffer-size", action="append", metavar="SIZE", help="memory budget (default: half of available RAM)")
     add("-T", "--temporary-directory", dest="tmp", metavar="DIR", help="temporary directory (default: $TMPDIR or /tmp)")
-    add("--parallel", type=int, metavar="N", help="use at most N worker processes (default: cores)")
+    add("--parallel", type=int, metavar="N", help="maximum worker processes (default: one per core)")
     add("--version", action="version", version=f"mrcore {__version__}")
     _add_orderings(parser)
     _add_modes(parser)
     _add_files(parser)
     add = parser.group("execution").add_argument
     add("-j", "--workers", type=int, metavar="N", help="use exactly N worker processes, even for small input (0: none)")
-    add("--memory", metavar="SIZE", help="like -S, but a budget that is too small is an error")
+    add("--memory", metavar="SIZE", help="memory budget; unlike -S, fail if it is too small")
     add("--batch-size", type=int, metavar="N", help="accepted for compatibility, and ignored")
     add("--compress-program", metavar="NAME", help="accepted for compatibility, and ignored")
     add_execution(parser, may_skip=False)
@@ -157,20 +164,20 @@ def _add_files(parser: Parser) -> None:
     add = parser.group("input").add_argument
     add("-z", "--zero-terminated", action="store_true", help="lines end with NUL, not newline")
     add("--files0-from", metavar="FILE", help="read the names of the inputs from FILE, each ended by NUL")
-    add("--record-size", type=int, metavar="N", help="sort records of N bytes, which have no terminator")
+    add("--record-size", type=int, metavar="N", help="sort fixed-size records of N bytes instead of lines")
     add(
         "--record-key",
         action="append",
         default=[],
         metavar="A:B",
-        help="sort records by the B bytes from offset A, which counts from 0; may be repeated",
+        help="with --record-size, sort by the B bytes that start at offset A (counted from 0); may be repeated",
     )
     add("--compression", choices=("auto", "none"), default="auto", help="none: do not decompress the input")
     add_encoding(parser.group("input"))
     add_store(parser.group("input"))
     output = parser.group("output")
     output.add_argument(
-        "--reducers", type=int, metavar="N", help="number of part files in -o DIR/ (default: one per 256 MiB)"
+        "--reducers", type=int, metavar="N", help="number of output files in -o DIR/ (default: one per 256 MiB)"
     )
     output.add_argument("--overwrite", action="store_true", help="replace existing output in -o DIR/")
     output.add_argument("--resume", action="store_true", help="resume the job in -o DIR/; do nothing if it is done")

@@ -28,12 +28,16 @@ _OPTIONAL_MODULES = {
     "zlib": "gzip files", "bz2": "bzip2 files", "lzma": "xz files",
 }  # fmt: skip
 _NOTES = """\
-For a URL, it shows the store's settings and the source of its credentials, and tries to list, to read, and to create an
-object, which it deletes again. With nothing but URLs, the installation is not checked.
+Given an object store's URL, doctor shows the store's settings and where the credentials come from. It then tries to
+list objects, to read, and to create a test object, which it deletes again.
 
-For kafka://HOST:PORT[/TOPIC], it checks the login, the addresses that the brokers advertise, the topic and its
-retention, and transactions. For postgresql://USER@HOST:PORT/DATABASE, it checks the login, the server, the privileges
-and --table. It writes no message and no row.
+If you pass only URLs, doctor does not check the installation.
+
+Given kafka://HOST:PORT[/TOPIC], doctor checks the login, the addresses that the brokers advertise, the topic and its
+retention, and transactions. It writes no messages.
+
+Given postgresql://USER@HOST:PORT/DATABASE, doctor checks the login, the server, your privileges and the table named by
+--table. It writes no rows.
 """
 CORPUS = b"to be or not to be"
 ANSWER = [(b"be", 2), (b"not", 1), (b"or", 1), (b"to", 2)]

@@ -34,9 +34,14 @@ READ_BYTES = 1 << 20
 LINES_PER_WRITE = 1000
 
 _NOTES = """\
-A run file is shown with one line per segment: partition, run number, byte offset, records, raw and stored size, and raw
-size of the largest block. Records are 'key TAB value'; a posting list is 'document:count,...'. The exit status is 1 if
-the file is corrupt.
+A run file holds a job's intermediate records, in segments that each belong to one partition. For each segment, inspect
+prints a line with the partition, run number, byte offset, record count, raw size, stored size, and raw size of the
+largest block.
+
+--records prints each record as 'key TAB value'. For an inverted index, the value is a list of the form
+'document:count,...'.
+
+The exit status is 1 if the file is corrupt.
 """
 
 
@@ -50,10 +55,19 @@ def add_parser(verbs: Commands) -> None:
         _NOTES,
     )
     parser.set_defaults(run=run)
-    parser.add_argument("file", metavar="PATH", help="a run file, a journal, an output directory or its _manifest.json")
+    parser.add_argument(
+        "file",
+        metavar="PATH",
+        help="an output directory, its _manifest.json, a recovery journal, or a run file of intermediate records",
+    )
     parser.add_argument("--blocks", action="store_true", help="also show the blocks of a run file")
     parser.add_argument(
-        "--records", type=int, nargs="?", const=-1, metavar="N", help="show all records, or N per segment"
+        "--records",
+        type=int,
+        nargs="?",
+        const=-1,
+        metavar="N",
+        help="show all records, or N from each segment of a run file",
     )
     add_store(parser)
     add_verbose(parser)

@@ -23,8 +23,9 @@ def add_parser(verbs: Commands) -> None:
         "simulate (--seed N | --seeds A:B) [options]",
         "test the scheduler in a deterministic simulation",
         "mrcore simulate --seeds 0:20\nmrcore simulate --seed 7 --verbose",
-        "The real scheduler, journal and protocol run against slow, crashing and Byzantine workers, and faulty "
-        "networks and disks. A seed always gives the same run. The exit status is 1 if an invariant is violated.",
+        "The simulation runs mrcore's real scheduler, journal and protocol code with faulty networks and disks, and "
+        "with workers that are slow, crash or lie. The same seed always gives the same run. The exit status is 1 if "
+        "an invariant is violated.",
     )
     seeds = parser.add_mutually_exclusive_group(required=True)
     seeds.add_argument("--seed", metavar="N", type=_seed, help="run one simulation")

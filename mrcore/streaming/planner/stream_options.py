@@ -112,20 +112,31 @@ OPTIONS = {
         choices=("epoch", "interval", "none"),
     ),
     "epoch": Option(
-        "minimum time between epochs (default: 100ms; none for closed windows)", "TIME", _duration("epoch")
+        "minimum time between a stream's micro-batches (default: 100ms, or less when a window closes). The default is "
+        "250ms when writing to Kafka or PostgreSQL, and 1s when --state is in an object store",
+        "TIME",
+        _duration("epoch"),
     ),
     "snapshot": Option("checkpoint interval (default: 10s)", "TIME", _duration("snapshot", least=1)),
-    "compact": Option("merge the files of old epochs up to this size", "SIZE", _compact),
+    "compact": Option("merge a stream's older output files into files of up to this size", "SIZE", _compact),
     "on_gap": Option("what to do when input was deleted before it was read (default: fail)", choices=("fail", "skip")),
     "on_partial": Option(
-        "what to do when a sink has received part of an epoch, and the replay after a crash produces different rows "
-        "(default: fail)",
+        "what to do if a crash left a micro-batch partly written, and recomputing it gives different rows (default: "
+        "fail)",
         choices=("fail", "resend", "resume"),
     ),
-    "upgrade": Option("resume with changed transformations or fewer inputs"),
-    "drop_state": Option("upgrade, and discard the state of these operators (a,b)", "NAMES", _names),
+    "upgrade": Option("resume a stream even though its transformations have changed or it has fewer inputs"),
+    "drop_state": Option(
+        "like --upgrade, but also discard the saved state of these stream operators (comma-separated names)",
+        "NAMES",
+        _names,
+    ),
     "skip_bad": Option("skip up to N malformed or failing rows; a total or a percentage", "N", _skip_bad),
-    "skipped": Option("dead-letter file (default: skipped.jsonl in --state)", "FILE", _path("skipped", "file")),
+    "skipped": Option(
+        "file that lists the skipped rows (default: skipped.jsonl in the --state directory)",
+        "FILE",
+        _path("skipped", "file"),
+    ),
     "olddir": Option("directory into which logs are rotated", "DIR", _path("olddir", "directory")),
     "standby": Option("wait while another process runs the stream, then take over"),
 }
