@@ -243,10 +243,21 @@ def _show_source(stage: Stage, source: Source, *, is_translated: bool) -> str:
     native_count = _count_native(stage, source)
     combiner = ""
     if isinstance(stage.reducer, GroupPairs) and stage.reducer.combines:
-        has_pairs = source.key is None  # only the records of a shuffle key are combined natively
-        in_python = has_pairs or native_count < len(source.operators)
-        combiner = with_python_mark(f"{stage.reducer.describe()} in each task", in_python)
+        has_pairs = source.key is None
+        in_python = not _folds_natively(stage.reducer) if has_pairs else native_count < len(source.operators)
+        combining = msgspec.structs.replace(stage.reducer, reduce=None)  # map tasks never call reduce
+        combiner = with_python_mark(f"{combining.describe()} in each task", in_python)
     return show_source(stage, source, read.describe(), native_count, combiner, is_translated=is_translated)
+
+
+def _folds_natively(reducer: GroupPairs) -> bool:
+    """Returns whether the values of pairs go to an aggregate that has a native fold, such as ``mr.Sum()``."""
+    from mrcore.engine.functions.builtins import Builtin
+
+    operator = reducer.aggregate
+    if isinstance(operator, PythonFunction):
+        return bool(getattr(operator.function.value, "native", None))
+    return isinstance(operator, Builtin) and bool(getattr(operator.python_step()[1], "native", None))
 
 
 def _count_native(stage: Stage, source: Source) -> int:
@@ -269,9 +280,13 @@ def _show_reduce(stage: Stage) -> str:
     if stage.merge is None and stage.after and stage.after[0].method == "sort":
         texts = ["sort", *[operator.describe() for operator in stage.after]]
         return join_operator_texts(["by key range", *[with_python_mark(text, in_python) for text in texts]])
-    operators = stage.after if stage.merge is not None else (stage.reducer, *stage.after)
+    texts = [stage.exchange.describe()]
+    if stage.merge is None:
+        reducer = stage.reducer
+        only_folds = isinstance(reducer, GroupPairs) and reducer.reduce is None and _folds_natively(reducer)
+        texts.append(with_python_mark(reducer.describe(), in_python and not only_folds))
     return join_operator_texts(
-        [stage.exchange.describe(), *[with_python_mark(operator.describe(), in_python) for operator in operators]]
+        [*texts, *[with_python_mark(operator.describe(), in_python) for operator in stage.after]]
     )
 
 
