@@ -74,6 +74,7 @@ class Reader:
     """Somebody who does what a page says."""
 
     answer = ""  # what mrcore printed last
+    timeout_s: float | None = 120  # for each block
 
     def __init__(self, folder: Path) -> None:
         self.here = folder / "here"
@@ -114,7 +115,7 @@ class Reader:
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            timeout=120,
+            timeout=self.timeout_s,
             check=False,
         )
         assert done.returncode == status, (command, done.stdout)
@@ -248,7 +249,7 @@ def test_all_pages_with_commands_are_read():
         str(page.relative_to(ROOT)) for page in pages if re.search(r"^```(sh|python|sql)$", page.read_text(), re.M)
     }
     own_tests = ["operations/service", "operations/stream-failover", "guides/stores", "guides/kafka", "guides/postgres"]
-    own_tests.append("guides/change-data-capture")
+    own_tests += ["guides/change-data-capture", "tutorial"]
     assert with_commands == {*PAGES, *[f"docs/{page}.md" for page in own_tests]}
 
 
