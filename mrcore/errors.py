@@ -135,7 +135,8 @@ class Unavailable(MrcoreError):
     """The server of a source or sink is temporarily unreachable.
 
     A :class:`mrcore.StreamSource` or :class:`mrcore.StreamSink` raises it to have the call retried. The stream retries
-    indefinitely. It fails with this error only if it is stopped meanwhile, or if it has never started before.
+    indefinitely. It fails with this error only if it is stopped meanwhile, or if the server is unreachable at the
+    stream's very first start.
     """
 
 

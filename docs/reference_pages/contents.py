@@ -75,7 +75,7 @@ DATASET = Page(
 GROUPED = Page(
     "grouped.md",
     "Grouped datasets",
-    "what follows `group_by()`",
+    "the methods that you can call after `group_by()`",
     {
         "Aggregating": ".agg .len .count .sum .mean .median .min .max .n_unique",
         "Rows of each group": ".first .last .head .top",
@@ -191,10 +191,11 @@ AGGREGATES = Page(
         "Your own aggregate": "Aggregate",
     },
     introduction=(
-        'An aggregate combines the values of a group. With a column, as in `mr.sum("amount")`, it goes into '
-        "[`agg()`](grouped.md#groupedagg), and ignores nulls as in SQL. Without one, as in `mr.Sum()`, it goes into "
-        "[`reduce_by_key()`](dataset.md#datasetreduce_by_key), or is the `combine` of a [`MapReduce`](mapreduce.md) "
-        "class. Both spellings name the same class."
+        'An aggregate combines the values of a group. For rows, name a column, as in `mr.sum("amount")`, and '
+        "pass the aggregate to [`agg()`](grouped.md#groupedagg). Nulls are ignored, as in SQL.\n\n"
+        "For key-value pairs, omit the column, as in `mr.Sum()`. Pass that aggregate to "
+        "[`reduce_by_key()`](dataset.md#datasetreduce_by_key), or set it as the `combine` attribute of a "
+        "[`MapReduce`](mapreduce.md) class. `mr.sum` and `mr.Sum` are two names for the same class."
     ),
 )
 MAPREDUCE = Page(
@@ -239,7 +240,7 @@ EXECUTORS = Page(
 WINDOWS = Page(
     "windows.md",
     "Windows",
-    "tumbling, sliding and session windows, and what follows `window()`",
+    "tumbling, sliding and session windows, and the methods that you can call after `window()`",
     {"Kinds of windows": "Tumbling Sliding Sessions", "Aggregating windows": "Windowed WindowGroups"},
     introduction="[`Dataset.window`](dataset.md#datasetwindow) groups the rows of files or streams by event time.",
 )
@@ -282,7 +283,10 @@ STORES = Page(
     "Stores",
     "settings for object stores, and stores of your own",
     {"Settings": "configure_store StoreSettings", "Writing a store": "register_store Store ObjectInfo"},
-    introduction="A store serves the URLs of a scheme, such as `s3://`; see the [guide](../../guides/stores.md).",
+    introduction=(
+        "A store reads and writes the files behind one URL scheme, such as `s3://`. See the "
+        "[guide to stores](../../guides/stores.md)."
+    ),
 )
 CLIENT = Page(
     "client.md",
@@ -315,7 +319,7 @@ ERRORS = Page(
             "WorkerLostError ProtocolError"
         ),
     },
-    introduction="Each error has an `exit_code`, which is the exit status of the `mrcore` command when it fails so.",
+    introduction="Each error has an `exit_code`. The `mrcore` command exits with that status when the error occurs.",
 )
 
 PARTS = {

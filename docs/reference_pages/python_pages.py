@@ -23,10 +23,13 @@ run each example and compare its output, except those that are marked, which mos
 INDEX_END = """\
 ## Types in signatures
 
-`Path` is a `str`, `bytes` or path object, and usually may be a URL. `Names` is one name or a list of names. `Timedelta`
-is `datetime.timedelta`; where it is accepted, so is text such as `"90s"`. Sizes are bytes, or text such as `"64MiB"`.
-`Executor` is one of the [executors](python/executors.md), and `Schema` is described under
-[`mr.read_csv`](python/reading.md#mrread_csv). For column types such as `mr.Int64`, see [Types](types.md).
+- `Path` is a `str`, `bytes` or path object. Most functions also accept a URL.
+- `Names` is one name or a list of names.
+- `Timedelta` is `datetime.timedelta`. You can also give a duration as text, such as `"90s"`.
+- A size is a number of bytes, or text such as `"64MiB"`.
+- `Executor` is one of the [executors](python/executors.md), such as `mr.Local`.
+- `Schema` lists columns with their types, as described under [`mr.read_csv`](python/reading.md#mrread_csv).
+- Column types such as `mr.Int64` are described in [Types](types.md).
 
 These pages are generated. To change one, edit the docstring and run `python docs/make_reference.py`."""
 CONVENTIONS = (

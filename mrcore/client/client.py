@@ -31,8 +31,9 @@ class Client:
 
     Args:
         url: the service's URL. By default ``$MRCORE_SERVER``, or the service that you run on this machine.
-        token_file: holds a token from ``mrcore token new --scope``. By default the first of ``$MRCORE_TOKEN_FILE``,
-            ``$MRCORE_TOKEN``, your own service's token if the URL points to it, and ``~/.config/mrcore/token``.
+        token_file: the file with a token from ``mrcore token new --scope``. By default, the client tries
+            ``$MRCORE_TOKEN_FILE``, then ``$MRCORE_TOKEN``, then the token of a service that you run yourself (if the
+            URL points to it), and finally ``~/.config/mrcore/token``.
         ca_file: certificates to trust instead of the system's.
 
     Raises:
@@ -84,29 +85,30 @@ class Client:
         """Submits a job, and returns its handle once the service has stored it. It then runs exactly once.
 
         Args:
-            job: a verb such as ``"wordcount"``; ``"JOB.py"`` or ``"JOB.py:NAME"``; or a ``MapReduce`` or ``Dataset``
-                object. The Python files and packages in the directory of the file, or of your program, are uploaded
-                with it.
-            inputs, output: paths on the service's machine, or URLs, which it accesses with its own settings and
-                credentials. Relative paths start at its first allowed directory, or at your current directory if you
-                run the service yourself on this machine.
-            options: the verb's options, such as ``{"lower": True, "top": 20}``, ``{"regexp": ["^a"]}`` for ``grep``, or
-                ``{"mapper": "map.py"}`` for ``streaming``. Relative paths among them start at the first allowed
-                directory.
+            job: what to run: a built-in command such as ``"wordcount"``, a job file as ``"JOB.py"`` or
+                ``"JOB.py:NAME"``, or a ``MapReduce`` or ``Dataset`` object. The Python files and packages next to the
+                job file are uploaded too. For an object, the ones next to your program are uploaded.
+            inputs, output: paths on the service's machine, or URLs, which the service accesses with its own settings
+                and credentials. Relative paths start at the first directory that the service allows jobs to use, or at
+                your current directory if you run the service yourself on this machine.
+            options: the command's options, such as ``{"lower": True, "top": 20}``, ``{"regexp": ["^a"]}`` for ``grep``,
+                or ``{"mapper": "map.py"}`` for ``streaming``. Relative paths among them start at the first directory
+                that the service allows jobs to use.
             arguments: passed to the class or function in the job file.
             combiner: if False, map tasks shuffle all their values without combining them.
             priority: among your queued jobs, the highest priority starts first.
             workers, memory: resources to reserve on the service's machine.
-            on_server: the file is under the service's ``--jobs-dir``; for ``streaming``, nothing is uploaded.
+            on_server: the job file is already on the service's machine, under its ``--jobs-dir``. For a Hadoop
+                ``streaming`` job, this means that no files are uploaded.
             key: an idempotency key: submitting again with the same key returns the earlier job.
-            env, files: environment variables and local data files for a Python job; see :class:`mrcore.Local`. For
-                ``streaming``, they are its variables and its shipped files or directories, each as ``PATH`` or
-                ``PATH#NAME``. Local files that its commands name are uploaded too.
+            env, files: environment variables and local data files for a Python job; see :class:`mrcore.Local`. For a
+                Hadoop ``streaming`` job, ``files`` lists the files or directories to upload, each as ``PATH`` or
+                ``PATH#NAME``. Local files that the job's commands name are uploaded too.
             verb: the command that runs a job file: ``"run"``, ``"score"`` or ``"rewrite"``.
 
         Raises:
             UsageError, InputError, OutputExistsError, AuthenticationError: the service refuses the job.
-            MrcoreError: it cannot be reached, or its queue is full.
+            MrcoreError: the service cannot be reached, or its queue is full.
 
         Example:
             This needs a running service.
@@ -242,8 +244,8 @@ class Client:
         """Yields jobs, the newest first.
 
         Args:
-            owner: the name of a token, or ``me``.
-            search: words that must all occur in the ID, name, verb, owner, output or first inputs.
+            owner: list only the jobs submitted with the token of this name, or ``me`` for your own jobs.
+            search: words that must all occur in a job's ID, name, command, owner, output or first inputs.
             limit: the maximum number of jobs, or None for all.
 
         Example:

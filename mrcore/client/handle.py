@@ -45,8 +45,8 @@ class ServedResult(NamedTuple):
     def read(self) -> Iterator[Any]:
         """Downloads the output and yields its elements.
 
-        The elements are typed pairs for the part files of a Python job, ``(word, count)`` for counting verbs, and
-        otherwise lines as bytes, without their LF.
+        The elements are typed pairs for the part files of a Python job, ``(word, count)`` for counting commands such as
+        ``wordcount``, and otherwise lines as bytes, without their LF.
 
         Raises:
             InputError: a value is a pickle, which could run code from the service on this machine.
@@ -118,7 +118,7 @@ class ServedHandle(JobHandle[Any]):
 
     @property
     def outputs(self) -> tuple[str, ...]:
-        """Paths of the output files on the service's machine, or its URL; empty until the job has succeeded."""
+        """The output's file paths on the service's machine, or its URL; empty until the job has succeeded."""
         job = self.detail()
         if job.state != "succeeded" or job.output is None or job.output.startswith("cluster:") or is_url(job.output):
             return (job.output,) if job.state == "succeeded" and job.output else ()

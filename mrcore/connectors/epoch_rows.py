@@ -57,10 +57,10 @@ class StagedFile(NamedTuple):
 
 
 class EpochRows:
-    r"""The rows of an epoch, as passed to :meth:`mrcore.StreamSink.commit`.
+    r"""The rows of one epoch (micro-batch), as passed to :meth:`mrcore.StreamSink.commit`.
 
-    Each method rereads them from files, in pieces of bounded size. Their order is the same in all formats, on every
-    replay, and for any number of workers. ``len(rows)`` is the number of rows that the methods yield.
+    Each method reads the rows again from files, in pieces of bounded size. The row order is the same in all formats, on
+    every replay, and for any number of workers. ``len(rows)`` is the number of rows that the methods yield.
 
     Attributes:
         columns: the columns, each with a ``name`` and a ``type``; empty if the elements have no known columns.
@@ -115,7 +115,8 @@ class EpochRows:
     def dicts(self) -> Iterator[Any]:
         """Yields each element as :meth:`mrcore.Dataset.collect` returns it, so a row is a dict.
 
-        Without known columns, a sink with ``format="jsonl"`` gets JSON values, such as a string for a date.
+        If the dataset has no known columns and the sink has ``format="jsonl"``, the elements are plain JSON values. For
+        example, a date arrives as a string.
         """
         for file, skipped in self._remaining():
             yield from itertools.islice(self._elements(file), skipped, None)
@@ -151,15 +152,16 @@ class EpochRows:
     def refuse(self, index: int, reason: str | Exception) -> None:
         """Reports a row that the destination does not accept. Call it before the commit that leaves the row out.
 
-        The row counts against ``skip_bad``, and becomes a dead letter once the epoch is committed. A repeated
-        ``commit()`` gets the row again, and may store it or refuse it again. ``SinkCursor.rows`` includes refused rows.
+        The row counts against ``skip_bad``, and is written to the stream's file of skipped rows once the epoch is
+        committed. A repeated ``commit()`` gets the row again, and may store it or refuse it again. ``SinkCursor.rows``
+        includes refused rows.
 
         Args:
             index: the zero-based index of the row among the rows that the methods yield.
             reason: the destination's error.
 
         Raises:
-            MrcoreError: ``skip_bad`` does not allow it. Roll back, and do not catch the error.
+            MrcoreError: ``skip_bad`` does not allow skipping another row. Roll back, and do not catch the error.
 
         Example:
             >>> class OnlyGermany(mr.StreamSink):
@@ -184,7 +186,10 @@ class EpochRows:
         self.refusals.refuse(operator.index(index), reason)
 
     def deferred_refusals(self) -> AbstractContextManager[None]:
-        """Returns a context in which all :meth:`refuse` calls share one sync of the state. Commit after it exits."""
+        """Returns a context manager that saves all :meth:`refuse` calls inside it with a single disk sync.
+
+        Commit your transaction only after the ``with`` block has ended.
+        """
         return contextlib.nullcontext() if self.refusals is None else self.refusals.deferred()
 
     def letter_texts(self) -> Iterator[bytes]:

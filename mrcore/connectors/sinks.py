@@ -20,7 +20,7 @@ CursorKind = Literal["durable", "expiring", "none"]
 
 
 class SinkCursor(NamedTuple):
-    """The last epoch that a :class:`mrcore.StreamSink` has stored.
+    """The last epoch (micro-batch) that a :class:`mrcore.StreamSink` has stored.
 
     Attributes:
         epoch: the number of the epoch, or 0 if none is stored yet.
@@ -47,10 +47,13 @@ class SinkContext(NamedTuple):
 
     Attributes:
         columns: the columns of the rows, each with a ``name`` and a ``type``; empty if they are not known.
-        is_updating: whether a row may replace earlier rows, as with ``changes()``, ``early=`` and ``grace=``. Rows of
-            such windows have the additional column ``pane``, and rows of sessions also have ``replaces``.
-        is_batch: whether the rows come from a batch job, whose whole result is epoch 1 of a new stream ID.
-        check_held: raises if a standby has taken over the state. Call it before anything that would fence the standby.
+        is_updating: whether a row may replace earlier rows, as with ``changes()``, ``early=`` and ``grace=``. With
+            ``early=`` or ``grace=``, rows have an extra column ``pane``, which is ``early``, ``on_time`` or ``late``.
+            Session windows also have ``replaces``, which lists the earlier sessions that the row supersedes.
+        is_batch: whether the rows come from a batch job. A batch job opens the sink with a new stream ID, and commits
+            its whole result as epoch 1.
+        check_held: a function that raises an error if a standby process has taken over the stream. Call it before any
+            action that would lock that process out of the destination.
         should_give_up: returns whether the stream or job was asked to stop and will wait no longer. A call that waits
             for an unresponsive server should poll it, and raise :class:`mrcore.Unavailable`.
     """
@@ -65,31 +68,47 @@ class SinkContext(NamedTuple):
 class StreamSink:
     """Base class of sinks that write each row of a stream exactly once to another system.
 
+    A stream delivers its rows in numbered micro-batches, called *epochs*. The sink stores each epoch's rows together
+    with a *cursor*, which records that epoch's number. After a restart, the stream reads the cursor, and continues with
+    the next epoch.
+
     The sink stays in the process that runs the stream, and is not pickled. Calls never overlap, but may come from
-    different threads. The stream reads at most one further epoch during a commit. It syncs its journal at each epoch,
-    and its epochs last 250 ms unless ``epoch=`` is given.
+    different threads.
 
-    A method that raises :class:`mrcore.Unavailable` need not know whether it had an effect: the stream calls
-    :meth:`close` and :meth:`open`, with exponential backoff, and resumes after the cursor that :meth:`open` returns.
-    Any other error fails the stream, and the next start repeats the epoch.
+    With such a sink, epochs (micro-batches) last 250 ms unless you pass ``epoch=``, and the stream syncs its journal to
+    disk for each one. While the sink commits an epoch, the stream reads at most one epoch ahead.
 
-    The stream rejects a cursor that is ahead of its journal (an old copy of the state), is older than its checkpoint (a
-    restored database), or has a different checksum. :class:`mrcore.testing.SinkContract` tests an implementation.
+    If the connection fails, raise :class:`mrcore.Unavailable`, even if you cannot tell whether the write succeeded. The
+    stream calls :meth:`close` and :meth:`open`, with exponential backoff, and resumes from the stored position that
+    :meth:`open` returns. Any other error fails the stream, and the next start sends the same batch of rows again.
+
+    The stream refuses to continue if the sink's cursor (its record of the last stored batch) does not match the
+    stream's state. A cursor can be too new if the state is an old copy, or older than the last checkpoint if the
+    database was restored from a backup. A cursor with a different checksum is refused too.
+
+    Test your sink with :class:`mrcore.testing.SinkContract`.
 
     Attributes:
         name: identifies the destination in errors and in the state. A stream resumes only with the same name, so leave
             out passwords and settings that may change.
-        format: how workers stage the rows: ``csv``, ``jsonl`` or ``arrow``. :class:`mrcore.EpochRows` offers all
-            formats, but this format needs no conversion. ``csv`` is also the fastest for dicts, but cannot distinguish
-            ``"1"`` from ``1`` in a column of type ``json``. ``jsonl`` writes NaN as null.
-        cursor_kind: ``durable``: the destination keeps the cursor as long as the rows. ``expiring``: it may drop the
-            cursor, so the state keeps a copy; the sink must implement :meth:`store_cursor`. ``none``: :meth:`open`
-            returns None, and delivery is at-least-once, as with :class:`mrcore.ForEachEpoch`.
-        refresh_seconds: how long an expiring cursor may stay unwritten before :meth:`store_cursor` renews it.
+        format: the format in which workers prepare the rows for the sink: ``csv``, ``jsonl`` or ``arrow``.
+            :class:`mrcore.EpochRows` can deliver any format, but the one that you choose here needs no conversion.
+            ``csv`` is also the fastest for dicts, but cannot distinguish ``"1"`` from ``1`` in a column of type
+            ``json``. ``jsonl`` writes NaN as null.
+        cursor_kind: how the destination keeps the cursor, its record of the last stored batch.
+            - ``durable``: the destination keeps the cursor as long as it keeps the rows.
+            - ``expiring``: the destination may drop the cursor, so the stream's state keeps a copy. The sink must
+              implement :meth:`store_cursor`.
+            - ``none``: no cursor is stored, and :meth:`open` returns None. Delivery is at-least-once, as with
+              :class:`mrcore.ForEachEpoch`.
+        refresh_seconds: with ``cursor_kind = "expiring"``, how many seconds may pass without a write before the stream
+            calls :meth:`store_cursor` to renew the cursor.
         destination_id: :meth:`open` may set it to a string that changes when the destination is deleted and recreated.
-            The state stores it, and the stream rejects a different ID. A durable cursor does not need it.
-        commit_group: sinks of different groups commit an epoch at the same time, in different threads. Set it, at the
-            latest in :meth:`open`, to a name for the server or connection. By default, the sink commits alone.
+            The stream remembers the ID, and refuses to continue if it changes. It is not needed if ``cursor_kind`` is
+            ``durable``.
+        commit_group: a name for the sink's server or connection. Sinks with different names commit concurrently, in
+            different threads. Set it no later than in :meth:`open`. By default, no other sink commits at the same time
+            as this one.
 
     Example:
         This sink stores the rows and its cursor in one SQLite transaction.
@@ -140,8 +159,8 @@ class StreamSink:
     def open(self, stream_id: str) -> SinkCursor | None:
         """Connects, and returns the stored cursor; None if there is none. It is called before any input is read.
 
-        A commit of an earlier connection must not take effect after this call has read the cursor, unless
-        :meth:`commit` compares ``previous``.
+        A commit may still be in flight on an earlier connection. Either make sure that it cannot take effect after this
+        call has read the cursor, or have :meth:`commit` check the stored cursor against its ``previous`` argument.
 
         Args:
             stream_id: the key under which to store the cursor. It differs for each sink of each stream, stays the same
@@ -153,16 +172,17 @@ class StreamSink:
         """Stores the rows and the cursor ``SinkCursor(epoch, rows.checksum)`` in one transaction.
 
         Args:
-            epoch: the number of the epoch. It increases from call to call, with gaps: epochs without rows are skipped.
-            previous: the epoch of the stored cursor, or 0 if there is none. If the destination has a different epoch,
-                store nothing and raise :class:`mrcore.Unavailable`. It equals ``epoch`` if part of this epoch is
-                already stored.
+            epoch: the number of the epoch (micro-batch). It increases from call to call, with gaps: epochs without rows
+                are skipped.
+            previous: the epoch number that the stream expects the stored cursor to have, or 0 if it expects no cursor.
+                If the destination has a different number, store nothing and raise :class:`mrcore.Unavailable`.
+                ``previous`` equals ``epoch`` if part of this epoch is already stored.
             rows: the rows, valid until the call returns. To omit a row, call :meth:`mrcore.EpochRows.refuse` first.
         """
         raise NotImplementedError(f"{type(self).__name__} must implement commit()")
 
     def store_cursor(self, cursor: SinkCursor) -> None:
-        """Stores an expiring cursor without any rows.
+        """Stores a cursor without any rows. Implement it if ``cursor_kind`` is ``expiring``.
 
         It is called when :meth:`open` has found no cursor, as on the first start, and from a background thread whenever
         nothing was stored for ``refresh_seconds``.

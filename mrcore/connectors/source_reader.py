@@ -35,7 +35,8 @@ class Messages(NamedTuple):
     Attributes:
         values: the bytes of each message. None is a tombstone, which is skipped and counted.
         offsets: the offset of each message, increasing; there may be gaps.
-        next_offset: the offset at which reading continues. With no values, it only skips a gap.
+        next_offset: the offset at which reading continues. To skip a gap in the offsets, return no values and set this
+            to the end of the gap.
         metadata: for each of the source's ``metadata_columns``, a value for each message.
         is_last: whether the partition is known to have no later messages at the moment.
     """
@@ -79,12 +80,14 @@ class SourceReader:
         """Returns the next messages of a partition, about a megabyte at most. It should not block.
 
         Returns:
-            The messages, or the reason why there are none. ``PENDING``: messages may exist, but have not arrived.
-            ``AT_END``: the server has confirmed that there are none; only this lets a partition become idle.
-            ``OUT_OF_RANGE``: the offset is not between the partition's ``first`` and ``end``.
+            The messages, or a constant that says why there are none. ``PENDING`` means that messages may exist, but
+            have not arrived. ``AT_END`` means that the server has confirmed that there are none; only then can the
+            partition count as idle. ``OUT_OF_RANGE`` means that the offset is not between the partition's ``first`` and
+            ``end``.
 
         Raises:
-            Unavailable: the caller should retry, as after ``PENDING``.
+            Unavailable: the server cannot be reached at the moment. mrcore retries the read, as it does after
+                ``PENDING``.
         """
         raise NotImplementedError
 

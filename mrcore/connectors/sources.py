@@ -23,9 +23,10 @@ class StreamSource:
     each worker process gets a copy. ``mr.testing.SourceContract`` tests it.
 
     Attributes:
-        name: identifies the input in the stream's state and in messages, so it must not hold a password.
+        name: identifies the input in the stream's state and in error messages, so it must not hold a password.
         metadata_columns: the names and types of the columns that ``metadata=True`` adds; see :class:`mrcore.Messages`.
-        is_local: whether only this machine can read it, so that a standby elsewhere cannot take over.
+        is_local: whether only this machine can read the source. If so, a standby on another machine cannot take over
+            the stream.
 
     Example:
         This source has one partition, whose messages are the items of a list.
@@ -67,7 +68,7 @@ class StreamSource:
         """Returns all partitions. A stream calls this when it starts, and then each second in a background thread.
 
         Raises:
-            Unavailable: the caller should retry.
+            Unavailable: the server cannot be reached at the moment. Raise this to have mrcore retry the call.
         """
         raise NotImplementedError
 
@@ -84,7 +85,7 @@ class StreamSource:
         return {}
 
     def checkpointed(self, offsets: Mapping[str, int]) -> None:
-        """Receives, by partition, the offsets before which the stream will never read again.
+        """Called after a checkpoint with an offset for each partition. The stream no longer needs earlier messages.
 
         It is not called for every checkpoint.
         """

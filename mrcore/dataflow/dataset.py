@@ -152,7 +152,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     return a :class:`mrcore.Sink` instead, and :func:`mrcore.run` runs several of those as one job.
 
     Elements may have any type. Methods such as :meth:`reduce_by_key`, :meth:`map_values` and :meth:`cogroup` need
-    ``(key, value)`` pairs, and :meth:`write_tsv` pairs or rows. Two datasets are equal if their plans are equal.
+    ``(key, value)`` pairs, and :meth:`write_tsv` needs pairs or rows. Two datasets are equal if they apply the same
+    steps to the same input.
 
     ``dataset["name"]`` returns one column as a :class:`Series`.
 
@@ -289,7 +290,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     @property
     def columns(self) -> list[str]:
-        """The names of the columns. Lines, words, counts and indexes have columns too.
+        """The names of the columns. Datasets of lines, words, counts and indexes have columns too.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -349,9 +350,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     @property
     def shape(self) -> tuple[int, int]:
-        """The tuple ``(height, width)``. It is available only if counting the rows takes a small job.
+        """The numbers of rows and columns, as the tuple ``(height, width)``.
 
-        Editors and debuggers read this attribute of every variable, and must not start a large job.
+        This attribute is available only if the rows are cheap to count, because editors and debuggers read ``shape`` on
+        every variable. The count must take at most two seconds, read at most 16 MiB, and call none of your functions.
+        Otherwise use :attr:`height` and :attr:`width`.
 
         Example:
             >>> mr.read_csv("sales.csv").shape
@@ -437,13 +440,16 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def filter(self, function: Any = True, *conditions: Any, **constraints: Any) -> Dataset[Any]:
         """Keeps the rows for which all conditions are true, or the elements for which ``function(element)`` is true.
 
-        In a stream, a function whose code assigns to items (``row["a"] = ...``) is treated as a :meth:`map`. It is an
-        error for the function to change a value's type by any other means. Before Parquet or Arrow output, it must not
-        change a value's type at all.
+        Use :meth:`map` rather than a filter function to modify rows. If a filter function does modify them, these rules
+        apply:
+
+        - In a stream, a function whose code assigns to items (``row["a"] = ...``) is treated as a :meth:`map`. Changing
+          a value's type in any other way is an error.
+        - If the output is Parquet or Arrow, the function must not change any value's type.
 
         Args:
-            function: a UDF, or the first condition.
-            conditions: expressions, which can run natively. Null counts as false.
+            function: a Python function that returns true for the elements to keep, or the first condition.
+            conditions: boolean expressions, which can run in native code. Null counts as false.
             constraints: the values that columns must have, such as ``country="DE"``.
 
         Raises:
@@ -491,7 +497,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def with_index(self) -> Dataset[tuple[int, T_co]]:
         """Replaces each element with ``(index, element)``, counting from 0 in the order of :meth:`collect`.
 
-        The elements pass through an intermediate file. To add an index column to rows, use :meth:`with_row_index`.
+        To number the elements, the job writes them to a temporary file. To add an index column to rows, use
+        :meth:`with_row_index`.
 
         Raises:
             UsageError: the dataset is a stream.
@@ -508,26 +515,32 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def map_batches(
         self, function: Callable[..., Any], *, batch_rows: int = 65536, schema: Mapping[str, str | type] | Any = None
     ) -> Dataset[Any]:
-        """Applies a vectorized UDF to batches of rows, or to batches of lines or words.
+        """Applies a vectorized Python function to batches of rows, or to batches of lines or words.
 
         **Rows**: ``function(batch)`` receives a ``pyarrow.RecordBatch``, and returns the new rows as a record batch, a
         ``pyarrow.Table``, a dict of arrays, or a pandas or Polars data frame. This needs the ``arrow`` extra.
 
         The output schema must be known before the job runs, so this method calls the function once with an empty batch.
-        That call runs in your process, and what it stores in your globals, objects and caches, such as a model, is
-        undone afterwards. If the function cannot handle an empty batch, pass ``schema``. Batch boundaries are
-        arbitrary: the result for a row must not depend on other rows.
+        If the function cannot handle an empty batch, pass ``schema``. The call runs in your own process. Afterwards,
+        mrcore undoes anything that it stored in your globals, objects and caches, such as a loaded model.
 
-        Nested values arrive as JSON text, except directly after :func:`mrcore.read_parquet` or :func:`mrcore.read_ipc`
-        without Hive partitions or ``follow``. A nested column keeps its type if the function passes it through, even
-        filtered or renamed. In a returned data frame, every text column with the name of a nested column counts as
-        passed through. In ``schema``, ``"json"`` keeps the nested type, and ``str`` keeps the text.
+        Batch boundaries are arbitrary, so the result for a row must not depend on other rows.
 
-        **Text**: the call must directly follow :func:`mrcore.read_text`, or its ``words()`` or ``lines()``; ``words()``
-        must have the ``whitespace`` or ``ascii`` tokenizer, and no ``lower``. The new elements are what
-        ``function(data, offsets)`` yields: ``(key, value)`` pairs, or pairs of two arrays of equal length. ``data`` is
-        a uint8 array of the raw text, and ``offsets`` an int64 array of shape (n, 2): record ``i`` is
-        ``data[offsets[i, 0]:offsets[i, 1]]``. Both arrays are reused for the next batch, so copy what you keep.
+        The function normally receives nested values, such as lists and structs, as JSON text. It receives Arrow's
+        nested types only directly after :func:`mrcore.read_parquet` or :func:`mrcore.read_ipc`, and only if the reader
+        uses neither Hive partitions nor ``follow``.
+
+        A nested column that the function passes through keeps its nested type in the output, even if the function
+        filters or renames it. If the function returns a data frame, mrcore recognizes such columns by name. In
+        ``schema``, declare the column as ``"json"`` to keep its nested type, or as ``str`` to keep the JSON text.
+
+        **Text**: ``function(data, offsets)`` receives many records at once. ``data`` is a uint8 array of the raw text,
+        and ``offsets`` is an int64 array of shape (n, 2): record ``i`` is ``data[offsets[i, 0]:offsets[i, 1]]``. Both
+        arrays are reused for the next batch, so copy what you keep. The function yields ``(key, value)`` pairs, or
+        pairs of a key array and a value array of equal length.
+
+        For text, ``map_batches()`` must directly follow :func:`mrcore.read_text`, optionally with ``words()`` or
+        ``lines()`` in between. ``words()`` must use the ``whitespace`` or ``ascii`` tokenizer, without ``lower``.
 
         Args:
             function: ``function(batch)`` for rows, ``function(data, offsets)`` for text.
@@ -563,14 +576,21 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         r"""Calls ``function(elements)`` once for each partition, and keeps what it yields or returns.
 
         ``elements`` is an iterator that reads on demand, so a partition may be larger than memory. It may also be
-        empty. The function may stop early, or yield after the last element. Its ``finally`` and ``with`` blocks clean
-        up even if the task fails or a limit is reached. It runs again if its task is retried. ``skip_bad`` does not
-        cover errors in this function or in later ones, because they cannot be attributed to a single record.
+        empty. The function may stop early, or yield after the last element.
 
-        Partitions depend on the input and the plan, never on the workers. They are the splits of the input, which
-        ``split=`` sets, or the partitions of the last shuffle, which :meth:`partition_by` sets. If the result is
-        ordered, as with :meth:`collect`, the output of any other shuffle is first merged by key and then cut into
-        partitions of about 32 MiB. The results of the partitions are concatenated. An empty input has no partitions.
+        The function's ``finally`` and ``with`` blocks clean up even if the task fails or a later ``limit()`` has enough
+        elements. The function runs again if its task is retried.
+
+        ``skip_bad`` cannot skip errors in this function or in the functions of later steps, because they cannot be
+        attributed to a single record.
+
+        The results of all partitions are concatenated, and an empty input has no partitions. What a partition contains
+        depends on the preceding steps, and never on the number of workers:
+
+        - Before any shuffle, a partition is the input of one map task, whose size you set with ``split=``.
+        - After :meth:`partition_by`, the function gets the partitions that you defined there.
+        - After any other shuffle, the function normally gets that shuffle's partitions. If the job's result is ordered,
+          as with :meth:`collect`, they are first merged by key and divided into partitions of about 32 MiB.
 
         Raises:
             UsageError: the dataset is a stream.
@@ -599,12 +619,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Dataset[Any]:
         """Pipes each partition through a program, one element per line. Its output lines become the new elements.
 
-        Elements are bytes, str, numbers, or tuples of these, whose fields are joined by TAB. The result is bytes if the
-        first element, or its first field, is bytes, and otherwise str. Partitions are defined as for
-        :meth:`map_partitions`, and the program is not started for an empty partition. Standard error goes to the task's
-        log, and lines of the form ``reporter:counter:GROUP,NAME,AMOUNT`` in it add to the counter ``GROUP,NAME``.
+        Elements are bytes, str, numbers, or tuples of these, whose fields are joined by TAB. The output lines are bytes
+        if the first input element (or its first field) is bytes, and str otherwise.
 
-        An attempt fails if the program is missing, is killed, floods standard error or leaves processes behind.
+        Partitions are defined as for :meth:`map_partitions`, and the program is not started for an empty partition.
+
+        The program's standard error goes to the task's log, and lines of the form
+        ``reporter:counter:GROUP,NAME,AMOUNT`` in it add to the counter ``GROUP,NAME``.
+
+        The task's attempt fails if the program is missing, is killed, floods standard error or leaves processes behind.
 
         Args:
             command: a list of arguments, or a str that is split as a shell would split it. It is not run by a shell. An
@@ -629,8 +652,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Runs a :class:`mrcore.MapReduce` class as a step: its ``map`` gets each element as the record.
 
         In a chain of such steps, each class receives the ``(key, value)`` pairs of the previous class, with their types
-        preserved. The ``encoding`` of a class applies to lines and words that are bytes. Its ``resources`` do not
-        apply: pass them to the executor.
+        preserved.
+
+        If the class sets ``encoding``, lines and words that arrive as bytes are decoded with it. The class's
+        ``resources`` attribute is ignored, so pass ``resources`` to the executor instead.
 
         Args:
             job: a class derived from :class:`mrcore.MapReduce`, or an instance.
@@ -658,8 +683,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def limit(self, count: int) -> Dataset[T_co]:
         """Keeps the first ``count`` elements, in the order of :meth:`collect`.
 
-        If no shuffle precedes it, the job reads little more than these elements need. After :meth:`sort_by` it is a
-        top-N query, which sorts only the rows that may be among the first.
+        Unless a shuffle precedes it, as for grouping, the job stops reading soon after it has enough elements. After
+        :meth:`sort_by` it is a top-N query, which sorts only the rows that may be among the first.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -716,14 +741,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def sample(self, fraction: float | None = None, seed: int = 0, *, n: int | None = None) -> Dataset[T_co]:
         """Keeps each element independently with probability ``fraction`` (Bernoulli sampling), preserving their order.
 
-        The choice depends only on the seed, the file name and the element's position in the file, not on the workers,
-        the splits or the other files. After a shuffle it depends on the element's value, so equal elements are all kept
-        or all dropped.
+        The sample is reproducible. Whether an element is kept depends only on the seed, its file's name and its
+        position in that file. After a shuffle, as for grouping, it depends on the element's value instead, so equal
+        elements are all kept or all dropped.
 
         Args:
             fraction: the probability, from 0 to 1. An int greater than 1 is interpreted as ``n``.
             seed: a different seed gives a different sample.
-            n: keep this many rows, in random order, instead of a fraction. The rows pass through an intermediate file.
+            n: keep this many rows, in random order, instead of a fraction. The job first writes the rows to a temporary
+                file.
 
         Raises:
             UsageError: ``fraction`` is out of range, or ``seed`` is not an integer.
@@ -798,17 +824,18 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             by: for rows, the columns that identify a document. The result has these columns and ``word``.
             tokenizer: defines a word:
 
-                - ``whitespace``: a maximal run of bytes outside 0x09-0x0D and 0x20.
+                - ``whitespace``: a maximal run of bytes other than ASCII white space (0x09-0x0D and 0x20).
                 - ``ascii``: a maximal run of ``[A-Za-z0-9_]``.
                 - ``unicode``: a maximal run of letters, marks and numbers of Unicode 16.0; bytes that are not UTF-8
                   separate words.
                 - ``regex:PATTERN``: what ``re.findall`` finds in a line: the match, or the pattern's only group. Empty
                   matches are dropped. In a str, ``\w``, ``\d``, ``\s`` and ``\b`` are Unicode-aware. A pattern that
                   begins with ``(?a)``, or has an escape such as ``\xc3``, matches the bytes instead.
-            lower: fold ``A-Z`` to ``a-z``; with ``unicode``, and with a pattern that matches str, fold all letters.
-                ``İ`` becomes ``i``, except with ``"keep-dotted-i"``, which folds as mrcore 0.11.0 did.
+            lower: convert words to lower case. The ``unicode`` tokenizer, and a pattern that matches str, convert all
+                letters. The other tokenizers convert only ``A-Z``. The Turkish ``İ`` becomes ``i``; pass
+                ``lower="keep-dotted-i"`` to treat that letter as mrcore 0.11.0 did.
             stop_words: words to drop, as str or bytes; or ``"english"`` for a short list of function words. With
-                ``lower`` they are folded like the text; without it, case matters.
+                ``lower`` they are lowercased like the text; without it, case matters.
 
         Raises:
             UsageError: the tokenizer is unknown, its pattern is invalid or has several groups, the stop words are not a
@@ -859,8 +886,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         Args:
             n: the number of words, 1 to 64.
             n_max: if given, produce all n-grams of ``n`` to ``n_max`` words.
-            column, by, tokenizer, lower, stop_words: as for :meth:`words`. After ``words()``, pass them there instead.
-                Stop words are dropped first, so an n-gram spans them.
+            column, by, tokenizer, lower, stop_words: as for :meth:`words`. If this call follows ``words()``, pass these
+                arguments to ``words()`` instead. Stop words are dropped first, so the words on either side of a stop
+                word become adjacent.
             cross_lines: let n-grams span lines, but not files or elements.
 
         Raises:
@@ -905,7 +933,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         The elements of :func:`mrcore.read_text` are lines already.
 
         Args:
-            lower: fold ``A-Z`` to ``a-z``.
+            lower: convert ``A-Z`` to lower case.
 
         Example:
             >>> mr.from_items(["One\nTwo", "Three"]).lines(lower=True).collect()
@@ -935,30 +963,35 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         dictionary_order: bool = False,
         ignore_nonprinting: bool = False,
     ) -> Dataset[Any]:
-        """Sorts any elements by a function, rows by columns or expressions, or text as ``mrcore sort`` sorts lines.
+        """Sorts elements by a key function, rows by columns or expressions, or lines as ``mrcore sort`` does.
 
-        **With** ``key``, **and for elements other than rows and text**: the result is the same as with Python's
-        ``sorted()``. The sort is stable, even in reverse. The data may be larger than memory, and the order is total
-        across part files. Keys are numbers, str, bytes, dates and times, and tuples or lists of these. None comes last
-        in both directions, and keys that Python cannot compare are grouped by type. There is one part file, unless
-        ``reducers`` asks for more.
+        **Python objects, or any elements with** ``key``: the result is the same as with Python's ``sorted()``, but the
+        data may be larger than memory. The sort is stable, even in reverse. An output directory gets one part file,
+        unless ``reducers`` asks for more; the order then continues from each file to the next.
+
+        A ``key`` function may return numbers, str, bytes, dates and times, and tuples or lists of these. None comes
+        last in both directions, and keys that Python cannot compare are grouped by type.
 
         **Rows**: the sort is stable, nulls come first, and NaN is the largest number. With several part files, each
         file is sorted on its own.
 
-        **Text**: the order is that of ``LC_ALL=C sort``, and total across part files. Directly after
-        :func:`mrcore.read_text` the sort is native; after other steps it computes keys in Python. The arguments from
-        ``separator`` on, except ``reverse``, are for text.
+        **Text**: lines are ordered as by ``LC_ALL=C sort``, and the order continues from each part file to the next.
+        Directly after :func:`mrcore.read_text`, the sort runs in native code; after other steps, it computes its keys
+        in Python. ``separator`` and the arguments after it, except ``reverse``, apply only to text. They match the
+        options of Unix ``sort`` shown in parentheses.
 
         Args:
             keys: the sort keys, most significant first. For rows, they are columns or expressions. For text, they are
-                arguments of ``-k``, and the default is the whole line. A key with its own option letters, such as
-                ``"2,2n"``, ignores ``reverse`` and the arguments from ``numeric`` on.
+                key definitions as for ``sort -k``, and the default is the whole line. A key with its own option
+                letters, such as ``"2,2n"``, ignores ``reverse`` and the ordering arguments, such as ``numeric`` and
+                ``ignore_case``.
             key: a function that returns the sort key of an element. It can also be the only positional argument.
             by: an alias of ``keys``.
-            descending, nulls_last: one value for all keys, or one value per key.
+            descending, nulls_last: whether to sort from largest to smallest, and whether to put nulls last. Pass one
+                bool for all keys, or a list with one for each key.
             maintain_order: has no effect, because rows with equal keys always keep their order.
-            separator: the byte between fields (``-t``); by default a field is blanks and the non-blanks after them.
+            separator: the byte between fields (``-t``). By default, fields are separated by blanks, and each field
+                includes its leading blanks.
             reverse: descending order (``-r``).
             unique: keep only the first of the elements with equal keys (``-u``).
             stable: keep elements with equal keys in their order, instead of comparing all of their bytes (``-s``).
@@ -1059,9 +1092,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def index(self, *, counts: bool = False) -> Dataset[Any]:
         """Builds an inverted index: a ``(token, files)`` pair for each distinct word, n-gram or line, sorted by token.
 
-        ``files`` is a list of file names as bytes, in path order. Used as rows, the index has one row for each word and
-        file, with the columns ``word``, ``file`` and optionally ``count``. After ``words(column, by=...)`` the result
-        always consists of such rows, with the ``by`` columns in place of ``file``.
+        ``files`` is a list of file names as bytes, in path order.
+
+        If you use the index as a table, it has one row for each word and file, with the columns ``word``, ``file`` and
+        optionally ``count``. After ``words(column, by=...)`` the result always consists of such rows, with the ``by``
+        columns in place of ``file``.
 
         Args:
             counts: make ``files`` a list of ``(file, count)`` pairs, with the token's frequency in each file.
@@ -1099,14 +1134,17 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def count(self, executor: Executor | None = None, *, min_count: int = 1) -> Dataset[tuple[T_co, int]] | int:
         """Counts the occurrences of each distinct element: ``(element, count)`` pairs, sorted by element.
 
-        Methods on rows see the columns ``word`` (or ``line``) and ``count``. Rows that have a column ``word`` or
-        ``line`` are counted by all their columns, and give rows with ``count``.
+        You can also use the counts of text as a table, with the columns ``word`` (or ``line``) and ``count``.
+
+        If the input consists of rows with a ``word`` or ``line`` column, as after ``words(column)``, identical rows are
+        counted. The result has the input's columns and ``count``.
 
         For the total number of elements, use :meth:`size`. ``distinct(approx=True).count()`` and
         ``distinct().count(executor)`` also return that number, for compatibility with mrcore 0.1.0.
 
         Args:
-            executor: allowed only after :meth:`distinct`.
+            executor: runs the job on this executor, and returns the number of elements. Allowed only after
+                :meth:`distinct`.
             min_count: drop elements that occur fewer times.
 
         Example:
@@ -1140,15 +1178,17 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     @overload
     def top(self, count: int, key: Callable[[T_co], Any]) -> Dataset[T_co]: ...
     def top(self, count: int, key: Callable[[Any], Any] | None = None) -> Dataset[Any]:
-        """Keeps the ``count`` elements with the largest keys, or the pairs with the largest numbers, largest first.
+        """Keeps the ``count`` most frequent elements or, with ``key``, the largest ones, in descending order.
 
         With ``key`` it is ``sort(key=key, reverse=True).limit(count)``: ties keep their order, and only elements that
         may be among the first are shuffled.
 
         Without ``key``, the pairs of :meth:`count` and :meth:`reduce_by_key` are ranked by their values, even after
-        :meth:`filter`, and ties are sorted by key. Any other elements are counted first: ``words().top(3)`` is
-        ``words().count().top(3)``. If those elements are numbers or pairs with a number, as after a :meth:`map` over
-        counts, a note is printed, because you may have meant to rank them instead.
+        :meth:`filter`, and ties are sorted by key.
+
+        Without ``key``, elements that do not come from ``count()`` or ``reduce_by_key()`` are counted first:
+        ``words().top(3)`` means ``words().count().top(3)``. If such elements are numbers, or pairs with a number,
+        mrcore prints a note, because you may have meant to rank them by that number. To do so, pass ``key``.
 
         Example:
             >>> book = mr.read_text("book.txt", encoding="utf-8")
@@ -1184,17 +1224,24 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._first_by_key("bottom", count, key, descending=False)
 
     def distinct(self, *columns: str, within: str | Timedelta | None = None, approx: bool = False) -> Dataset[T_co]:
-        """Keeps each distinct element once, sorted. With ``columns`` and ``within``, de-duplicates events instead.
+        """Removes duplicate elements, and sorts the rest.
+
+        With ``columns`` and ``within``, it drops repeated events instead, and must directly follow :meth:`with_time`.
+        For example, ``distinct("id", within="1h")`` drops a row if the same file had a row with that ``id`` within the
+        last hour of event time.
+
+        A row that arrives more than ``within`` behind its file's event time is dropped too, because it can no longer be
+        checked for duplicates.
+
+        In a batch job whose ``with_time()`` has no ``disorder``, keys are never forgotten. A row is dropped if an
+        earlier row of its file has the same key, and the row's time is less than ``within`` after that row's.
+
+        With ``within``, each remembered key takes about 50 bytes, of which all but two can spill to disk. A stream
+        fails if it has more than about 30,000 keys per MiB of memory, and continues if you restart it with more memory.
 
         Args:
-            columns: the de-duplication key; the call must directly follow :meth:`with_time`. A row is dropped if its
-                file had an earlier row with the same key, and event time has advanced by less than ``within`` since. A
-                row that is further behind than that is dropped too, because it cannot be checked. Rows with a null in
-                the key are always kept.
-            within: how long a key is remembered, such as ``"1h"``. Each key takes about 50 bytes and spills to disk,
-                but two bytes of it stay in memory: a stream fails beyond about 30,000 keys per MiB of memory, and
-                continues when restarted with more. In a batch job without ``disorder``, all keys of a file are kept,
-                and a row is dropped if it is less than ``within`` later than a preceding one with its key.
+            columns: the columns that identify an event. Rows with a null in these columns are always kept.
+            within: how long a key is remembered, in event time, such as ``"1h"``.
             approx: only estimate the number of distinct elements, which :meth:`size` returns. The HyperLogLog sketch
                 has a standard error of 0.81 % and takes 16 KiB per task.
 
@@ -1258,9 +1305,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def group_by_key(self: Dataset[tuple[K, V]]) -> Dataset[tuple[K, Iterable[V]]]:
         """Groups the values of each key: ``(key, values)`` pairs, sorted by key.
 
-        ``values`` is a single-pass iterator in input order, so a group may be larger than memory. Each function that is
-        passed it, such as those of :meth:`filter` and :meth:`map_values`, reads it from the first value on. In the
-        result of an action, such as :meth:`collect`, it is a list.
+        ``values`` is a single-pass iterator in input order, so a group may be larger than memory. If several steps use
+        it, such as :meth:`filter` and then :meth:`map_values`, each step starts from the first value. In the result of
+        an action, such as :meth:`collect`, it is a list.
 
         Example:
             >>> pairs = mr.from_items([("b", 1), ("a", 2), ("b", 3)])
@@ -1337,7 +1384,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         :meth:`join` has no such limit.
 
         Raises:
-            UsageError: a dataset has rows or text, or is a stream.
+            UsageError: a dataset has rows or text instead of pairs, or is a stream.
 
         Example:
             >>> mr.from_items([("a", 1), ("a", 2)]).cogroup(mr.from_items([("a", "x"), ("b", "y")])).collect()
@@ -1377,9 +1424,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         The pattern may match anywhere in the line, as with ``re.search``. Lines that do not match are dropped, and a
         group that did not participate is null. Bytes are decoded as UTF-8.
 
-        A CR before the line end is part of the line. A pattern that begins with ``^`` is faster. The scan is native
-        unless the pattern needs Python, the encoding is not UTF-8, a function precedes this call, or :meth:`sample`
-        follows it. A stream that ran it in Python when it began keeps doing so.
+        If lines end with CR LF, the pattern sees the CR as part of the line.
+
+        Matching is faster if the pattern begins with ``^``. It normally runs in native code. It runs in Python if the
+        pattern needs Python's ``re`` engine, the encoding is not UTF-8, one of your functions precedes this call, or
+        :meth:`sample` follows it. A stream that matched in Python at its first start keeps doing so after a restart.
 
         Args:
             pattern: a regular expression in the syntax of Python's ``re``, with groups such as ``(?P<size>\d+)``.
@@ -1408,11 +1457,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def named(self, /, *names: str, **types: str | type) -> Dataset[dict[str, Any]]:
         """Converts elements to rows. Each part of a pair or tuple becomes a column; other elements become one column.
 
-        The types of text, of :meth:`field` and of counts are known; declare the types that your UDFs return. For dicts,
-        the names select keys. Alternatively, pass one new name per column to rename the columns in order.
+        mrcore knows the types of text, of counts and of the values of :meth:`field`, so these need only a name. For
+        values that your own functions return, give a type too, as in ``named(word=str, length=int)``.
+
+        If the elements are dicts, the names select keys. Alternatively, pass one new name for each column to rename the
+        columns in order.
 
         Args:
-            names: the leading columns, whose types are known.
+            names: the names of the first columns, whose types mrcore already knows.
             types: the remaining columns with their types, as for :func:`mrcore.read_jsonl`.
 
         Raises:
@@ -1470,7 +1522,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return rows._transform(nodes.Apply, "flat_map", ColumnOf(name))
 
     def where(self, condition: Expr | Callable[[Any], object]) -> Dataset[T_co]:
-        """Keeps the elements that satisfy one condition or UDF, as :meth:`filter` does.
+        """Keeps the elements that satisfy one condition or function, as :meth:`filter` does.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -1518,12 +1570,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Args:
             columns: names, expressions, or lists of both.
-            computed: new columns by name, as expressions or as UDFs of the row. A UDF needs a return annotation, as in
-                ``def domain(row) -> str``; it may also return None.
+            computed: new columns by name, as expressions or as Python functions that take the row. A function needs a
+                return annotation, as in ``def domain(row) -> str``; it may also return None.
 
         Raises:
-            UsageError: a column does not exist, a name occurs twice, the types do not match, or a UDF has no return
-                annotation.
+            UsageError: a column does not exist, a name occurs twice, the types do not match, or a function has no
+                return annotation.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -1631,11 +1683,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Dataset[Any]:
         """Removes duplicate rows: keeps one of the rows that have the same values. Null equals null.
 
-        For a stream, continue with :meth:`changes`, or use :meth:`distinct` with ``within``, whose state is bounded.
+        In a stream, follow this call with :meth:`changes`. To keep the stream's state from growing without limit, use
+        :meth:`distinct` with ``within`` instead.
 
         Args:
             subset: the columns to compare; by default all.
-            keep: the ``first`` row (also for ``any``) or the ``last``; ``none`` keeps only rows without a duplicate.
+            keep: which of the duplicates to keep: ``first`` or ``last``. ``any`` is the same as ``first``, and ``none``
+                drops every row that has a duplicate.
             maintain_order: keep the input order, which takes a sort. Otherwise the rows are sorted by ``subset``.
 
         Example:
@@ -1657,8 +1711,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def slice(self, offset: int, length: int | None = None) -> Dataset[dict[str, Any]]:
         """Keeps ``length`` rows from position ``offset`` on, counted from 0, or from the end if it is negative.
 
-        From Parquet files or a :meth:`cache`, the job reads only these rows, unless a filter or a computed column
-        precedes the slice. After a sort it is a top-N query. Otherwise the rows pass through an intermediate file.
+        If the input is Parquet files or a :meth:`cache`, the job reads only the requested rows, unless a filter or a
+        computed column precedes the slice. After a sort, the job sorts only as many rows as the slice needs. In all
+        other cases, it first writes the rows to a temporary file.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -1751,7 +1806,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         This call runs a job to find the values of ``on``.
 
         Args:
-            index, values: by default, the columns that no other argument names.
+            index, values: the columns that identify an output row, and the columns that fill its cells. Each defaults
+                to the columns that no other argument names.
             aggregate_function: how to combine several values for one cell of the result, such as ``sum``, ``mean``,
                 ``first`` or ``len``.
 
@@ -1824,11 +1880,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Dataset[dict[str, Any]]:
         """Produces one row for each element of the lists in a column. The other columns are repeated.
 
-        The fields of elements that are objects have names such as ``items.price`` until a ``select`` or ``drop``; after
-        that, use ``.struct.field()``. Several columns explode side by side, so their lists must have equal lengths in
-        each row.
+        If the list elements are objects, you can name their fields by path, such as ``items.price``. After a ``select``
+        or ``drop``, use ``.struct.field()`` instead.
 
-        In a stream, this call must come before :meth:`with_time` if ``first``, ``last`` or ``collect`` follows.
+        If you explode several columns, their elements are paired by position, so each row's lists must have equal
+        lengths.
+
+        If a stream aggregates the exploded rows with ``first``, ``last`` or ``collect``, call ``explode()`` before
+        :meth:`with_time`.
 
         Args:
             empty_as_null: an empty list gives a row with a null. Otherwise it gives no row.
@@ -1855,7 +1914,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def with_row_index(self, name: str = "index", offset: int = 0) -> Dataset[dict[str, Any]]:
         """Adds a first column that numbers the rows in the order of :meth:`collect`, beginning with ``offset``.
 
-        The numbers do not depend on the workers or the splits. The rows pass through an intermediate file.
+        The numbers are the same for any number of workers and any split size. To number the rows, the job writes them
+        to a temporary file.
 
         Raises:
             UsageError: the column exists, the columns are not known, or the dataset is a stream.
@@ -1879,7 +1939,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Args:
             columns: the sort key, most significant first. ``sort_by(f)`` with a function is ``sort(key=f)``.
-            descending: one value for all columns, or one for each.
+            descending: whether to sort from largest to smallest: one bool for all columns, or a list with one for each.
 
         Raises:
             UsageError: a column does not exist, or has values of several types.
@@ -1928,44 +1988,64 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         dataset, and a null in a key matches nothing. A small right side is joined by a broadcast hash join, without a
         shuffle; :meth:`explain` shows the choice.
 
-        A broadcast join is possible in two cases. The first is a join that feeds aggregates which do not depend on
-        order, directly or through further joins. The choice is then made at run time, and counted in
-        ``adaptive_broadcasts``. The hash table is built from the smaller side of an ``inner`` join, the left side of a
-        ``right`` join, and otherwise the right side. The tables of one pipeline may take 512 MiB, and about half of a
-        worker's memory. The second is a result that is written to part files: the right side of an ``inner``, ``left``,
-        ``semi`` or ``anti`` join is broadcast if its files have up to about 1 MiB. For a data frame or a single file, a
-        local job joins a small side in memory, too, and keeps the order of the shuffle that :meth:`explain` shows.
+        In a broadcast join, every worker looks up rows in a hash table of one whole side, so the other side needs no
+        shuffle. mrcore can broadcast in two cases:
+
+        - The joined rows go into aggregates that do not depend on row order, such as sums, directly or through further
+          joins. mrcore then decides at run time whether to broadcast, and counts such joins in ``adaptive_broadcasts``.
+          It broadcasts the smaller side of an ``inner`` join, the left side of a ``right`` join, and otherwise the
+          right side. The hash tables of a chain of joins are limited to 512 MiB, and to about half of a worker's
+          memory.
+        - The result is written to a directory of part files. The right side of an ``inner``, ``left``, ``semi`` or
+          ``anti`` join is then broadcast if its files total at most about 1 MiB.
+
+        A local job whose result is a data frame or a single file also joins a small side in memory. :meth:`explain`
+        still shows a shuffle for such a join, and the rows come out in the order that the shuffle would give.
 
         A ``cross`` join keeps the order of the left side, and takes a right side of any size. With a right side of one
         row, it costs about as much as a constant column.
 
-        A stream can be joined with a table, which it holds in memory, or with another stream by an interval join.
+        A stream can be joined with a table, which the stream holds in memory. To join two streams, limit the time
+        between matching rows with ``before`` or ``after``.
 
-        **Pairs**, if no column is named: the result is ``(key, (value, other value))``, with None for a missing value,
-        sorted by key and then in input order. ``semi`` and ``anti`` return pairs of this dataset. None is a key like
-        any other, and the values of a key may be larger than memory. Only ``how`` applies, and streams are not
-        supported. A ``cross`` join of elements without columns returns ``(element, other element)``.
+        **Pairs**: if you name no columns, ``(key, value)`` pairs are joined on their keys. Each result is
+        ``(key, (value, other value))``, with None for a missing value, except that ``semi`` and ``anti`` joins return
+        this dataset's pairs. The results are sorted by key, and then in input order.
+
+        In a join of pairs, None is a key like any other, and the values of one key may be larger than memory. ``how``
+        is the only option that applies, and streams are not supported.
+
+        A ``cross`` join of elements without columns returns ``(element, other element)``.
 
         Args:
             other: the right side. It should be the one with fewer rows per key.
             on: the key columns, if both sides use the same names; otherwise pass ``left_on`` and ``right_on``.
-            how: ``inner``; ``left``, ``right`` or ``outer``, which also keep unmatched rows, padded with nulls; or
-                ``semi`` or ``anti``, which return the rows of this dataset that have a match, or that have none.
-                ``full`` is ``outer`` with the key columns of both sides, and ``cross`` is the Cartesian product.
-            suffix: appended to the columns of ``other`` whose names are taken.
+            how: the kind of join.
+                - ``inner`` keeps only rows that match.
+                - ``left``, ``right`` and ``outer`` also keep the unmatched rows of one or both sides, padded with
+                  nulls.
+                - ``full`` is like ``outer``, but keeps the key columns of both sides.
+                - ``semi`` returns the rows of this dataset that have a match, and ``anti`` the rows that have none.
+                - ``cross`` returns the Cartesian product.
+            suffix: appended to the name of a column of ``other`` if this dataset has a column of the same name.
             nulls_equal: a null in a key matches a null, as with ``IS NOT DISTINCT FROM``. Not for interval joins.
-            coalesce: True makes ``full`` the same as ``outer``.
-            maintain_order: by default, or with ``none``, the rows are sorted by key. ``left``, ``left_right`` or True
-                keep the order of this dataset, and the matches of each row keep the order of ``other``. ``right`` or
-                ``right_left`` swap the two roles. Unmatched rows of the other side come last. The order also holds
-                across part files. The option costs nothing if no result depends on the order. It needs a sort only if
-                the other side does not fit in memory, or in a ``full`` join.
-            before, after: make it an interval join, which pairs a row with the rows of ``other`` whose event time is
-                from ``before`` earlier to ``after`` later, bounds included. An omitted bound is 0, and one bound may be
-                negative. Both sides need :meth:`with_time`, and their late rows go to :meth:`late`. An output row has
-                the event time of its left row, and the output is unordered.
-            refresh: how often a stream reads the table again, such as ``"10m"``. By default it keeps the first copy.
-            name: the name of an interval join in the stream's status. An upgrade finds the join's state by this name.
+            coalesce: if True, a ``full`` join merges the key columns of the two sides, as an ``outer`` join does.
+            maintain_order: which side's row order the result keeps, even across part files. Unmatched rows of the other
+                side come last. Keeping the order needs a sort only in a ``full`` join, or if the other side does not
+                fit in memory. It costs nothing if no result depends on the order.
+                - ``none``, or the default, sorts the rows by key.
+                - ``left``, ``left_right`` or True keeps this dataset's order. Each row's matches are in the order of
+                  ``other``.
+                - ``right`` or ``right_left`` keeps the order of ``other``. Each row's matches are in this dataset's
+                  order.
+            before, after: make this an interval join, which matches only rows that are close in event time. A row at
+                time ``t`` matches the rows of ``other`` from ``t - before`` to ``t + after``, inclusive. An omitted
+                bound is 0, and one bound may be negative. Both sides need :meth:`with_time`, and their late rows go to
+                :meth:`late`. An output row has the event time of its left row, and the output is unordered.
+            refresh: how often a stream reloads the table that it is joined with, such as ``"10m"``. By default it never
+                does.
+            name: the name of an interval join in the stream's status. When you change the program, mrcore finds the
+                join's state by this name.
 
         Raises:
             UsageError: a column does not exist, the key types differ, two output columns have the same name, or both
@@ -1987,7 +2067,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> mr.from_items([("a", 1), ("b", 2)]).join(mr.from_items([("a", "x")]), how="left").collect()
             [('a', (1, 'x')), ('b', (2, None))]
 
-            An interval join finds the purchases within 30 seconds after a click. It is the same for two streams:
+            An interval join finds the purchases within 30 seconds after a click. The same call works for two streams:
 
             >>> clicks = mr.read_csv("clicks/").with_time("ts")
             >>> purchases = mr.from_dict({"paid": ["2026-03-02T10:00:30"], "user": ["bob"]}).with_time("paid")
@@ -2113,27 +2193,33 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         Neither side has to be sorted, and the result has the order of this dataset. A null matches nothing. CSV or JSON
         columns whose first value is a time are compared as timestamps.
 
-        Two streams are joined by event time with the ``backward`` strategy, and the join keeps one row of ``other`` per
-        key. The same applies to bounded datasets whose :meth:`with_time` column is the ``on`` column. In both cases the
-        output is unordered, and late rows go to :meth:`late`. A late row of ``other`` can still match rows whose time
-        is after the watermark that made it late.
+        Two streams are joined by event time, with the ``backward`` strategy, and the join's state holds one row of
+        ``other`` per key. Batch datasets are joined in the same way if ``on`` is their :meth:`with_time` column. In
+        both cases, the output is unordered, and :meth:`late` returns the rows that arrived late.
+
+        In a join by event time, a late row of ``other`` is still used for later rows. For example, if it arrives when
+        the watermark is at 10:05, it can match rows whose time is after 10:05.
 
         Args:
-            on: the column to search by: times, numbers or text. If its names differ, pass ``left_on`` and ``right_on``.
+            on: the column to search by: times, numbers or text. If the two sides name it differently, pass ``left_on``
+                and ``right_on``.
             by: columns that must be equal. If their names differ, pass ``by_left`` and ``by_right``.
             strategy: ``backward`` takes the last row that is not later, ``forward`` the first row that is not earlier,
                 and ``nearest`` the closest row (the last one, in a tie).
-            tolerance: the largest distance: a duration for times, else a number.
+            tolerance: the largest allowed distance between matching rows: a duration if ``on`` holds times, and
+                otherwise a number.
             allow_exact_matches: False rules out a row with the same time.
-            suffix: appended to the columns of ``other`` whose names are taken.
+            suffix: appended to the name of a column of ``other`` if this dataset has a column of the same name.
             coalesce: False keeps the right side's ``on`` column, even if both sides have the same name for it.
             check_sortedness: has no effect. It exists for compatibility with Polars.
-            name: the name of the join in a stream's status. An upgrade finds the join's state by this name.
+            name: the name of the join in a stream's status. When you change the program, mrcore finds the join's state
+                by this name.
             grace: how late a row of ``other`` may be and still match; by default there is no limit. ``"0s"`` drops all
                 late rows.
-            delete: marks the rows of ``other`` that delete their key, so that later rows get nulls: a condition, or the
-                name of a bool column, which is then not joined. Null is false. A stream frees the key's row, and keeps
-                the time of the deletion for ``grace``, so that no late older row brings the key back.
+            delete: marks rows of ``other`` as deletions, after which rows with that key are joined with nulls. Pass a
+                condition, or the name of a bool column, which is then left out of the result. Null counts as false. A
+                stream frees the deleted row, but remembers the deletion for the ``grace`` period, so that an older row
+                that arrives late cannot bring the key back.
 
         Raises:
             UsageError: a column does not exist, corresponding columns differ in type, or only one side is a stream.
@@ -2169,8 +2255,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Args:
             columns: the keys: names, expressions, or lists of both.
-            computed: further keys by name, as for :meth:`with_columns`. ``maintain_order=True`` is not a key: it sorts
-                the groups by their first rows instead.
+            computed: additional keys, as ``name=expression``; see :meth:`with_columns`. The keyword
+                ``maintain_order=True`` does not define a key, but orders the groups by their first appearance in the
+                input.
 
         Raises:
             UsageError: a column does not exist, or none is given.
@@ -2198,7 +2285,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return groups
 
     def group_by_dynamic(self, index_column: str, *, every: Any, group_by: Any = ()) -> Grouped[Any]:
-        """Groups rows by ``group_by`` and by their time, truncated to ``every``. For streams, see :meth:`window`.
+        """Groups rows into time intervals of length ``every``, and optionally by the ``group_by`` columns.
+
+        For streams, use :meth:`window`.
 
         Example:
             >>> mr.read_csv("clicks/").group_by_dynamic("ts", every="2m", group_by="user").len().show()
@@ -2259,42 +2348,52 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         format: str | None = None,  # noqa: A002 - the name that Polars and pandas have
         max_ahead: str | Timedelta | None = "15h",
     ) -> Dataset[T_co]:
-        """Declares the event-time column and the watermark strategy, for windows, ``process()`` and joins by time.
+        """Declares the event-time column and the watermark strategy, for windows, ``process()`` and time joins.
 
-        Windows over bounded files count every row, in any order. With a ``disorder``, which streams have by default,
-        the watermark of a file is its greatest event time so far minus the disorder. A row behind the watermark is
-        late, and windows that have ended by then do not count it.
+        The *watermark* is the event time before which no more rows are expected. Each file's watermark is its greatest
+        event time so far, minus ``disorder``. A row with a time before the watermark is late, and is left out of
+        windows that have already ended. By default, batch jobs have no ``disorder``, so their windows count every row,
+        in any order.
 
-        The output rows of a window, a join by time or ``process()`` already have event times. On such rows, this call
-        selects a different time column. A row is then late if the new time is earlier than the old one by more than the
-        window's size (or the join's ``before=``) plus ``disorder``.
+        The output rows of a window, a time-based join or ``process()`` already have event times. On such rows, this
+        call selects a different time column. The new time may be earlier than the old one by up to the window's size
+        (or the join's ``before=``) plus ``disorder``. A row whose new time is even earlier is late.
 
-        In a stream, put ``filter`` after this call, so that dropped rows advance the watermark too. With a filter
-        before it, a log stops holding back windows that end before its dropped rows, and results equal a batch job's
-        only if the whole log is in order within ``disorder``. Rows that ``extract`` or ``map`` drop before the time is
-        computed have no time. A log counts as idle if, for one second, it yields only such rows, or only rows with a
-        future or missing time. Its next rows are late if other logs have moved more than ``disorder`` ahead.
+        In a stream, put ``filter`` after this call, so that the rows that it drops still advance the watermark. If the
+        filter comes first, windows that end before a dropped row's time stop waiting for that row's file. The results
+        then match a batch job's only if the whole file, including dropped rows, is in order to within ``disorder``.
+
+        A followed file counts as idle if, for one second, it delivers only rows without a usable time. These are rows
+        whose time is missing or in the future, and rows that ``extract`` or ``map`` drops before the time is computed.
+        Windows do not wait for an idle file, so its next rows are late if other files have moved more than ``disorder``
+        ahead.
 
         Args:
-            column: a timestamp, a date, text such as ``2026-01-31T12:30:00Z``, or a number with a ``unit``.
-            unit: ``s``, ``ms``, ``us`` or ``ns`` since 1970; ``iso`` for text, where it is optional.
-            disorder: the out-of-orderness bound, such as ``"5s"``. None: no row is late. ``"auto"`` is ``"5s"`` for a
-                stream, also after :meth:`upto`, and None for all other input.
-            future: a row that is more than this ahead of all earlier rows of its file advances the watermark only if
-                the next row is less than this behind it. Otherwise one wrong clock would make all other rows late. The
-                first row of a file also waits for the next one. It has no effect without a disorder.
-            exclude_idle: the idle timeout. A followed file or partition that has been silent for this long stops
-                holding back the watermark. Only rows advance time, and after a pause of all partitions, each gets the
-                whole timeout again. None: windows wait for every partition, and results depend on the rows alone.
-            idle: an idle timeout that also advances the watermark with the wall clock while all partitions are idle.
-                The last windows then close and timers fire, but rows that a producer has delayed are late.
+            column: the column with the event time. It holds timestamps, dates, text such as ``2026-01-31T12:30:00Z``,
+                or numbers with a ``unit``.
+            unit: the unit of a numeric column that counts from 1970: ``s``, ``ms``, ``us`` or ``ns``. For text, omit it
+                or pass ``iso``.
+            disorder: how much older than its file's newest row a row may be without being late, such as ``"5s"``. With
+                None, no row is late. ``"auto"`` means ``"5s"`` for a stream and for its replay with :meth:`upto`, and
+                None for all other input.
+            future: keeps a single wrong timestamp from making all later rows late. With ``"1h"``, a row that jumps more
+                than an hour ahead of all earlier rows in its file advances the watermark only if the next row confirms
+                the jump, by being less than an hour behind it. A file's first row needs the same confirmation. This
+                argument has no effect without ``disorder``.
+            exclude_idle: how long a followed file or partition may be silent before windows stop waiting for it. Event
+                time still advances only when rows arrive. If all partitions pause, each gets the full timeout again
+                when rows resume. With None, windows wait for every partition, so results depend only on the rows.
+            idle: a timeout like ``exclude_idle``, except that the watermark also advances with the wall clock while all
+                inputs are silent. The last windows then close and timers fire without further rows, but rows that a
+                producer has delayed are late.
             format: a ``strptime`` format for text, such as ``"%d/%m/%Y %H:%M"``; or ``"DMY"`` or ``"MDY"`` for the
-                order of day and month. None: that order is inferred from the first values of CSV and JSON files.
-            max_ahead: in a stream, rows that are more than this ahead of the wall clock never advance the watermark,
-                however many there are. They count in their own windows, and in ``rows_future``. The default accepts
-                local times of any zone as UTC. None: no limit. :meth:`upto` replays the stream's decisions; other batch
-                jobs read no clock and ignore this argument, so with a ``disorder``, two consecutive future rows make
-                later rows late there.
+                order of day and month. By default, that order is inferred from the first values of CSV and JSON files.
+            max_ahead: how far ahead of the wall clock a row may be and still advance a stream's watermark, or None for
+                no limit. The default is large enough for local times of any zone that are read as UTC.
+                - Rows that are too far ahead still go into their windows, and are counted in ``rows_future``.
+                - A replay with :meth:`upto` repeats the stream's decisions about which rows were too far ahead.
+                - Other batch jobs ignore ``max_ahead``. If they have a ``disorder``, two consecutive rows from the
+                  future make the following rows late.
 
         Raises:
             UsageError: the column does not exist or holds no times, a duration is invalid, or the order of day and
@@ -2374,20 +2473,22 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Each resulting row has the last microsecond of its window as its event time, so another window may follow.
 
-        Aggregates that need all values, such as a median, hold one session's values in memory, and process a value once
-        for each overlapping window. Rows far behind the watermark stay in memory until their session is known.
+        Aggregates that need all values, such as a median, cost more than others. With overlapping windows, each value
+        is processed once per window. With session windows, all values of one session are held in memory, and rows far
+        behind the watermark stay in memory until their session is known.
 
         Args:
             windows: :class:`mrcore.Tumbling`, :class:`mrcore.Sliding` or :class:`mrcore.Sessions`.
             grace: the allowed lateness: how long after its end a window still accepts late rows. In a stream, a late
                 row makes its window emit another row with the updated values.
-            early: the interval of early firings, in which an open window of a stream emits a row if it has changed.
-                Bounded input needs none.
-            name: the name of the operator in a stream's status. An upgrade finds the operator's state by this name.
+            early: how often a stream emits preliminary results for windows that are still open, such as ``"10s"``. A
+                window emits a row only if it has changed. Batch jobs do not need this.
+            name: the name of the operator in a stream's status. When you change the program, mrcore finds the
+                operator's saved state by this name.
 
         Raises:
-            UsageError: the rows have no event time (see :meth:`with_time`), or lateness is undefined because they are
-                not in file order.
+            UsageError: the rows have no event time (see :meth:`with_time`), or they are no longer in file order, so
+                mrcore cannot tell which rows are late.
 
         Example:
             >>> clicks = mr.read_csv("clicks/").with_time("ts")
@@ -2417,11 +2518,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return Windowed(rows, fit_windows(rows, windows), grace_and_early, Dataset, operator_name(name))
 
     def late(self) -> Dataset[Any]:
-        """Returns the rows that ``process()`` and joins by time drop for being behind the watermark of their file.
+        """Returns the rows that ``process()`` or a time-based join drops because they arrive behind the watermark.
 
-        Called on the result of such an operator, it returns the late rows of the operator's input. For a join, these
-        rows have the columns of both sides, with nulls for the opposite side. Windows accept some late rows; see
-        :meth:`Windowed.late`. :meth:`join_asof` still matches the late rows of its right side with later rows.
+        Call it on the result of ``process()`` or a join to get that operator's late input rows. For a join, these rows
+        have the columns of both sides, with nulls for the opposite side. :meth:`join_asof` still matches the late rows
+        of its right side with later rows.
+
+        For the rows that arrive too late for a window, use :meth:`Windowed.late`.
 
         Raises:
             UsageError: the rows have no event time.
@@ -2438,14 +2541,17 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def changes(self, *, every: str | Timedelta = "1s", name: str | None = None) -> Dataset[T_co]:
         """Emits the changelog of a stream's running counts or groups.
 
-        Each epoch has the keys that received input since the previous one, with their new values. The last epoch that
-        contains a key has its current value. The call must directly follow ``count()``, ``reduce_by_key()``, ``agg()``
-        of rows, or ``distinct()``, whose elements are emitted once. On bounded input it has no effect: only the final
-        values are emitted.
+        After each epoch (micro-batch), the stream emits the keys that received input in that epoch, with their new
+        values. The last row emitted for a key therefore has its current value. In a batch job, this call has no effect,
+        and only the final values are emitted.
+
+        The call must directly follow ``count()``, ``reduce_by_key()``, ``agg()`` of rows, or ``distinct()``. After
+        ``distinct()``, each element is emitted once.
 
         Args:
-            every: the minimum interval between two epochs with rows.
-            name: the name of the operator in the stream's status. An upgrade finds the operator's state by this name.
+            every: the minimum time between two batches of updates.
+            name: the name of the operator in the stream's status. When you change the program, mrcore finds the
+                operator's saved state by this name.
 
         Example:
             >>> totals = mr.read_csv("clicks/", follow=True).group_by("user").agg(n=mr.count())
@@ -2468,19 +2574,25 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._transform(nodes.Changes, interval, operator_name(name))
 
     def upto(self, cut: Cut) -> Dataset[T_co]:
-        """Returns the same query as a batch job over the input that a stream had read at the end of an epoch.
+        """Returns a stream's query as a batch job over the input that the stream had read up to a given point.
 
-        Data appended after the cut is ignored, so this job and the rest of the stream together read each row exactly
-        once. Each run locates the files that have been renamed since. Files deleted before the cut are not included.
-        Messages are read from where the stream began, or from the end of the last gap that it skipped. Messages that
-        had already expired at the cut are not included.
+        The batch job stops at the *cut*, the input offsets that :meth:`StreamHandle.cut` returned. The job and the rest
+        of the stream therefore together read each row exactly once.
+
+        The job finds input files even if they have been renamed since the stream read them. It leaves out files that
+        were already deleted when you called ``cut()``.
+
+        From a source such as Kafka, the job reads from the offset at which the stream began. If the stream has skipped
+        lost messages, the job starts after the last such gap. It leaves out messages that had already expired when you
+        called ``cut()``.
 
         Args:
             cut: the source offsets that :meth:`StreamHandle.cut` returned for a stream of the same input.
 
         Raises:
-            UsageError: the dataset does not follow the stream's input.
-            InputError: the stream had read only part of a compressed file or of a table, or messages have expired.
+            UsageError: the dataset does not read the stream's input with ``follow=True``.
+            InputError: the stream had read only part of a compressed file or of a Parquet or Arrow file, or messages
+                have expired.
 
         Example:
             >>> import time
@@ -2516,8 +2628,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def cache(self) -> Dataset[T_co]:
         """Materializes the elements on disk for later jobs of this program. The first job that needs them stores them.
 
-        The files are in the directory for intermediate files, and are removed with the last dataset derived from this
-        one. If an input has changed, the elements are recomputed.
+        The cache is stored in the temporary directory. It is removed once this dataset and all datasets derived from it
+        are garbage-collected. If an input has changed, the elements are recomputed.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -2547,8 +2659,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             body: takes a dataset and returns the next one.
             rounds: the number of rounds; 0 returns this dataset.
             until: a convergence test. It is called with the result of each round, and the loop ends when it returns a
-                true value. It may run actions on that dataset. The round is then a separate job, which runs during this
-                call, and its elements are cached for the next round.
+                true value. The test may run actions such as ``collect()`` on that result. If it does, the round runs as
+                a separate job during the call of ``iterate()``, and its elements are cached for the next round.
 
         Example:
             >>> def halve(numbers):
@@ -2573,7 +2685,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return current
 
     def verify(self) -> Dataset[T_co]:
-        """Tests the aggregates of the whole chain while the job runs. The elements are unchanged.
+        """Checks your aggregates and combiners while the job runs. The elements are unchanged.
 
         The job fails if one of your aggregates or combiners violates a property that it declares, such as
         associativity. The test samples a few values of a key at a time, so passing it is no proof.
@@ -2614,18 +2726,18 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> list[T_co] | Sink:
         """Runs the job and returns all elements as a list.
 
-        After a shuffle the elements are sorted by key, and after :meth:`top` by number; otherwise they are in input
-        order. The list is held in memory, outside the job's memory budget.
+        The elements are in input order, unless a step reorders them: a shuffle, as in :meth:`count`, sorts them by key,
+        and :meth:`top` puts the largest first. The list is held in memory, outside the job's memory budget.
 
         Args:
             executor: where the job runs, such as :class:`mrcore.Inline`; by default ``mrcore.Local()``.
             workers, memory: the number of worker processes and the memory budget, such as ``"4GiB"``, like ``-j`` and
                 ``--memory`` on the command line. They override the executor's settings; see :class:`mrcore.Local`.
-            run: if False, run nothing and return a :class:`mrcore.Sink` for :func:`mrcore.run`, whose result has the
-                list as ``elements``.
+            run: if False, do not run the job, but return a :class:`mrcore.Sink` to pass to :func:`mrcore.run`. The list
+                is then in the ``elements`` attribute of the job's result.
 
         Raises:
-            UserCodeError: a UDF failed; its traceback is attached as a note.
+            UserCodeError: one of your functions failed; its traceback is attached as a note.
             SerializationError: a function or a value cannot be pickled.
             UsageError, InputError, BudgetError, DiskFullError, MrcoreError: see :mod:`mrcore.errors`.
 
@@ -2662,8 +2774,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> list[T_co] | Sink:
         """Runs the job and returns the first ``count`` elements of :meth:`collect`.
 
-        Other arguments and errors are those of :meth:`collect`. Without a shuffle, the job reads little more than these
-        elements need.
+        Unless the job has a shuffle, as for grouping or sorting, it stops reading soon after it has enough elements.
+        Other arguments and errors are the same as for :meth:`collect`.
 
         Example:
             >>> mr.read_text("visits.txt").take(2)
@@ -2721,7 +2833,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> int | Sink:
         """Runs the job and returns the number of elements; after ``distinct(approx=True)`` it is an estimate.
 
-        Arguments and errors are those of :meth:`collect`. With ``run=False``, the job's result has it as ``number``.
+        Arguments and errors are those of :meth:`collect`. With ``run=False``, the count is in the ``number`` attribute
+        of the job's result.
 
         Example:
             >>> mr.read_text("book.txt").words().size()
@@ -2754,8 +2867,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 but need not be commutative. It can also be an aggregate, such as ``mr.Sum()`` or ``mr.Aggregate(zero,
                 add, merge)``, whose state may differ in type from the elements.
             default: the result for an empty dataset. An aggregate provides its own default.
-            executor, workers, memory, run: as for :meth:`collect`. With ``run=False``, the list ``elements`` of the
-                job's result holds the value, or is empty.
+            executor, workers, memory, run: as for :meth:`collect`. With ``run=False``, the job's result has the value
+                as the only item of its ``elements`` list. The list is empty if there is no value.
 
         Raises:
             UsageError: the dataset is a stream; or it is empty, and there is no default.
@@ -2841,7 +2954,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return [tuple(row.values()) for row in self.to_dicts()]
 
     def to_dicts(self, executor: Executor | None = None) -> list[dict[str, Any]]:
-        """Runs the job and returns a dict for each row. Unlike :meth:`collect`, it does so for pairs and text too.
+        """Runs the job and returns a dict for each row. Unlike :meth:`collect`, it also converts pairs and text.
 
         Example:
             >>> book = mr.read_text("book.txt", encoding="utf-8")
@@ -2857,9 +2970,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         see: those that first occur after the first MiB of a file, or after the 64th file. A warning on standard error
         then names one such key and its location. To include it, declare its type when you read the files.
 
-        A dataset also has ``__arrow_c_stream__``, through which DuckDB, Polars and pyarrow read a result that need not
-        fit in memory. ``polars.from_arrow(dataset)`` returns a series of structs, as for any stream; use
-        ``polars.DataFrame(dataset)``.
+        DuckDB, Polars and pyarrow can also read a dataset directly, through its ``__arrow_c_stream__`` method, so the
+        result need not fit in memory. In Polars, use ``polars.DataFrame(dataset)``, because
+        ``polars.from_arrow(dataset)`` returns a series of structs.
 
         Args:
             plain_types: use int64 for all ints, double for all floats, and so on. Otherwise Parquet and Arrow columns
@@ -2939,8 +3052,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def explain(self, executor: Executor | None = None) -> str:
         """Returns the plan of :meth:`collect` as text: the logical plan, the stages, the workers and the budgets.
 
-        It reads only the names and sizes of files, and only the offsets and a sample of a message source. To explain
-        another action or a sink, call it with ``run=False``, and then call :meth:`mrcore.Sink.explain` on the result.
+        It does not run the job. It reads only the names and sizes of input files or, for a source such as Kafka, the
+        offsets and a sample of the messages.
+
+        To explain another action or a sink, call it with ``run=False``, and then call :meth:`mrcore.Sink.explain` on
+        the result.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -3039,12 +3155,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Starts the job in the background and returns a handle; ``handle.wait()`` returns the result.
 
         Args:
-            path: where to write the pairs or rows, as :meth:`write_tsv` does with the same arguments; the file name
-                selects the format of rows. None: keep the elements in memory for ``handle.wait().read()``. An unbounded
-                dataset goes to a directory, a :class:`mrcore.View`, a :class:`mrcore.ForEachEpoch` or a
+            path: where to write the pairs or rows, as for :meth:`write_tsv`. For rows, the file name selects the
+                format. With None, the elements stay in memory, and ``handle.wait().read()`` returns them. For a stream,
+                pass a directory, a :class:`mrcore.View`, a :class:`mrcore.ForEachEpoch` or a
                 :class:`mrcore.StreamSink`.
-            run: as for :meth:`collect`; only for the sinks of unbounded datasets.
-            stream: as for :meth:`write_csv`.
+            run: if False, start nothing, and return a :class:`mrcore.Sink` to pass to :func:`mrcore.submit`. Only
+                streams allow this.
+            stream: for a stream, ``state=DIR`` and the other :class:`StreamOptions`.
 
         Raises:
             UsageError: as for :meth:`write_tsv`. ``handle.wait()`` raises all other errors.
@@ -3101,8 +3218,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def sum(self, *, executor: Executor | None = None) -> Any:
         """Sums each column, or all elements.
 
-        If the dataset has :attr:`columns`, this is a transformation without arguments. It returns a dataset of one row,
-        with null for columns other than numbers, bools and durations. Otherwise it runs the job and returns the value.
+        If the dataset has :attr:`columns`, this method takes no arguments and runs nothing. It returns a dataset with
+        one row of sums, in which columns other than numbers, bools and durations are null.
+
+        If the dataset has no columns, as with a list of plain numbers, this method runs the job and returns the sum.
 
         Example:
             >>> mr.read_csv("sales.csv").select("amount").sum().collect()
@@ -3160,7 +3279,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Computes the standard deviation of each column, or of all elements; see :meth:`sum`.
 
         Args:
-            ddof: required for elements: 0 divides by n, and 1 by n - 1. Columns always divide by n - 1.
+            ddof: 0 divides by n (population), and 1 divides by n - 1 (sample). It is required if the dataset has no
+                columns. For columns, the divisor is always n - 1.
 
         Example:
             >>> mr.from_items([1, 5]).std(ddof=0)
@@ -3288,12 +3408,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Result[T_co] | Sink | StreamResult:
         """Writes pairs as ``key TAB value`` lines, or rows as :meth:`write_csv` does but separated by tabs.
 
-        The result's ``read()`` returns the pairs or rows. The keys of native text counts are written verbatim. After a
-        Python function, backslash, TAB and LF are escaped.
+        The result's ``read()`` returns the pairs or rows.
+
+        When mrcore counts text in native code, as in ``words().count()``, it writes the keys verbatim. In pairs that
+        have passed through a Python function, it escapes backslash, TAB and LF.
 
         Args:
-            path: a directory for part files, ``_manifest.json`` and ``_SUCCESS``. It is one file with ``single``, or if
-                it has a name such as ``out.tsv`` or ``out.gz``.
+            path: the output directory, which gets part files, ``_manifest.json`` and ``_SUCCESS``. The output is a
+                single file instead if you pass ``single``, or a name such as ``out.tsv`` or ``out.gz``.
             reducers: the number of part files after a shuffle; by default one per 256 MiB of input, rounded to a power
                 of two.
             split: bytes per map task, as a number or as text such as ``"64MiB"``; or ``"file"`` for one task per file.
@@ -3301,8 +3423,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             overwrite: replace existing output.
             resume: continue an interrupted job in ``path``, if there is one; see :func:`mrcore.run`.
             executor, workers, memory: as for :meth:`collect`.
-            run: as for :meth:`collect`. If False, pass ``executor``, ``workers``, ``memory`` and ``split`` to
-                :func:`mrcore.run` instead.
+            run: if False, return a :class:`mrcore.Sink` to run later with :func:`mrcore.run`. In that case, pass
+                ``executor``, ``workers``, ``memory`` and ``split`` to ``mr.run()``.
             compression: ``"gzip"``, ``"zstd"``, ``"bzip2"``, ``"xz"``, ``"lz4"`` or ``"none"``. With ``"auto"``, the
                 suffix of a single file selects the codec, and part files are uncompressed.
             escape_formulas: prevent CSV injection: put ``'`` before text that a spreadsheet would run as a formula,
@@ -3311,8 +3433,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Raises:
             OutputExistsError: the output already exists, or the path is not writable.
-            UserCodeError: as for :meth:`collect`, or an element is not a pair.
-            SerializationError: as for :meth:`collect`.
+            UserCodeError: one of your functions failed, or an element is not a pair.
+            SerializationError: a function or a value cannot be pickled.
 
         Example:
             >>> import os
@@ -3385,7 +3507,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Null is an empty field, and the empty string is ``""``. A float is written as the shortest text that
         round-trips. Values are written verbatim, so a spreadsheet evaluates text such as ``=1+1`` unless you pass
-        ``escape_formulas``. Other arguments, result and errors are those of :meth:`write_tsv`.
+        ``escape_formulas``.
+
+        The other arguments, the result and the errors are the same as for :meth:`write_tsv`.
 
         Args:
             partition_by: one or more columns for Hive partitioning: ``country=DE/part-00000.csv``. The files omit these
@@ -3546,24 +3670,28 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Writes rows as Parquet, to a directory of part files or to one file. It needs the ``arrow`` extra.
 
         Columns keep the types that they have in Parquet or Arrow input, and JSON objects and arrays of a uniform shape
-        become structs and lists. Other arguments, result and errors are those of :meth:`write_csv`.
+        become structs and lists. The other arguments, the result and the errors are the same as for :meth:`write_csv`.
 
         A column keeps its input type through filters, ``select``, sorts, joins, unions, group keys, ``partition_by``,
         ``min``, ``max``, ``first``, ``last``, ``collect`` and ``top_k``. After :meth:`map_batches` it has the returned
         type. These are the exceptions:
 
-        - String dictionaries stay dictionaries in Parquet, unordered and with indices of at least 32 bits. Other
-          dictionaries, and all dictionaries in Arrow output, are decoded. Nested string views become strings.
-        - Unions, list views and Arrow's intervals become JSON text. Extension types of other libraries become their
-          storage type. Parquet's ``INTERVAL`` is preserved in Parquet, and becomes text with an opaque extension type
-          in Arrow.
-        - Fields that a ``filter`` function adds to an object do not reach a struct; use :meth:`map`.
-        - Streams, and pipes of more than 1 MiB, keep JSON objects as text. If a stream also writes CSV or JSON, nested
-          values are JSON text in all of its outputs. NaN and infinities in its collected lists are null.
+        - Dictionary-encoded strings stay dictionaries in Parquet output, but become unordered, with indices of at least
+          32 bits. Other dictionaries, and all dictionaries in Arrow output, are decoded to plain values.
+        - String views inside nested values become plain strings.
+        - Unions, list views and Arrow's intervals become JSON text.
+        - Extension types of other libraries become their storage type.
+        - Parquet's ``INTERVAL`` is preserved in Parquet output. In Arrow output, it becomes text with an opaque
+          extension type.
+        - If a ``filter`` function adds fields to an object, the output struct lacks them. Add fields with :meth:`map`.
+        - JSON objects are written as text, not structs, if the input is a stream or a pipe of more than 1 MiB.
+        - If a stream also writes CSV or JSON, nested values are JSON text in all of its outputs.
+        - In lists that a stream builds with ``collect``, NaN and infinities become null.
 
         Args:
-            plain_types: write int64, double, timestamps without a zone and JSON text instead. UUIDs, times of day,
-                durations and intervals become text, too.
+            plain_types: do not preserve the input's types, but write ints as int64, floats as double, timestamps
+                without a zone, and nested values as JSON text. UUIDs, times of day, durations and intervals become
+                text, too.
 
         Raises:
             UsageError: the elements are not rows with known columns, or pyarrow is missing.
@@ -3709,29 +3837,36 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> ViewResult:
         """Runs the job and publishes its result as the new version of a materialized view for :func:`mrcore.serve`.
 
-        After :meth:`upto`, the version also includes everything that the stream's :class:`mrcore.View` receives after
-        the cut, the source offsets that were passed to ``upto()``. Publication is one atomic rename: until then readers
-        see the old version, even if a process is killed.
+        A view can combine this job's result with a running stream's. Take a *cut* (the stream's input offsets) with
+        :meth:`StreamHandle.cut`, and call ``write_view()`` after :meth:`upto`. The job computes the results up to the
+        cut, and the stream's :class:`mrcore.View` supplies everything after it.
 
-        A job may use any of the stream's last 15 cuts. If the view has no ``at=``, the cuts expire unless a job starts
-        writing within a day of the last cut.
+        The new version is published by one atomic rename. Until then, readers see the old version, even if a process is
+        killed.
 
-        The keys of pairs cannot have a ``Decimal``, ``time`` or ``timedelta``, or None inside an inner tuple. Their
-        values must be numbers, text, bytes, dates, decimals, or tuples, lists, sets and dicts of these. Rows other than
-        counts and aggregate states pass through Python.
+        The job may use the result of any of the last 15 calls of :meth:`StreamHandle.cut`. If the stream's ``View`` has
+        no ``at=`` directory, those results expire unless a job starts writing within a day of the last call.
+
+        In a view of pairs, a key cannot contain a ``Decimal``, ``time`` or ``timedelta``, and a tuple nested in a key
+        cannot contain None. Values must be numbers, text, bytes, dates, decimals, or tuples, lists, sets and dicts of
+        these.
+
+        Only counts and partial aggregates are written to the view in native code. Other rows pass through Python.
 
         Args:
             path: the directory of the view.
-            name: by default the name of the stream's view, of the previous version, or of the directory.
+            name: the view's name. It defaults to the name of the stream's view, of the previous version, or of the
+                directory.
             key: the primary key of a view without a stream; by default the columns of ``group_by``.
-            overwrite: replace the current version even if it has a different name, or has a stream that the new version
-                lacks.
+            overwrite: replace the current version even if it has a different name, or is fed by a stream that will not
+                feed the new version.
             executor, workers, memory: as for :meth:`collect`.
 
         Raises:
-            UsageError: the elements have no keys or a duplicate key; they cannot be merged exactly with the stream's
-                results; or the cut is older than the current version's cut.
-            OutputExistsError: another job is writing the view, or it needs ``overwrite``.
+            UsageError: the elements have no keys, have a duplicate key, or cannot be merged exactly with the stream's
+                results. Also raised if the offsets passed to ``upto()`` are older than the ones that the current
+                version used.
+            OutputExistsError: another job is writing the view, or replacing the view needs ``overwrite``.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -4084,7 +4219,8 @@ def concat(items: Iterable[Dataset[V]], *, how: str = "vertical") -> Dataset[V]:
     """Appends datasets to each other, as :meth:`Dataset.union` does.
 
     Args:
-        how: ``diagonal`` also takes rows with different columns, which are null where they are missing.
+        how: with ``diagonal``, the datasets may have different columns. A row has null in the columns that its dataset
+            lacks.
 
     Example:
         >>> old = mr.from_dict({"id": [1]})

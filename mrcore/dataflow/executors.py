@@ -28,7 +28,7 @@ class Inline(NamedTuple):
         memory: the job's memory budget, in bytes or as a size such as ``"1GiB"``; by default half of what is
             available.
         tmp: the directory for intermediate files; by default ``$TMPDIR`` or ``/tmp``.
-        tmp_limit: the maximum total size of these files; by default unlimited.
+        tmp_limit: the maximum total size of the intermediate files; by default unlimited.
         env, files: see :class:`Local`. The variables are set in this process while the job's functions run.
 
     Example:
@@ -50,18 +50,21 @@ class Local(NamedTuple):
     """Runs a job on this machine, in worker processes. This is the default executor.
 
     Args:
-        workers: the number of worker processes; by default one per core, and none for a native job that reads up to
-            about 32 MiB. For Parquet, only the columns that the job reads count toward that size.
+        workers: the number of worker processes; by default one per core. A job that runs entirely in native code and
+            reads at most about 32 MiB starts no workers by default. For Parquet, only the columns that the job reads
+            count toward that size.
         memory: the memory budget of all the job's processes, in bytes or as a size such as ``"4GiB"``; by default half
             of what is available.
         tmp: the directory for intermediate files; by default ``$TMPDIR`` or ``/tmp``.
-        tmp_limit: the maximum total size of these files; by default unlimited.
+        tmp_limit: the maximum total size of the intermediate files; by default unlimited.
         max_attempts: the maximum number of attempts per task before the job fails.
         skip_bad: how many records the job may skip, as a number or a rate such as ``"1%"``. It covers malformed rows,
             records on which your functions failed twice, and rows that a sink rejects. Streams also accept this option
             and ``skipped``.
-        speculation: ``"auto"`` starts speculative attempts for stragglers; ``"off"`` disables them.
-        timeout: seconds without read progress after which a task attempt is stopped and counts as failed; None: never.
+        speculation: ``"auto"`` starts a second attempt of an unusually slow task, and uses whichever finishes first.
+            ``"off"`` disables this.
+        timeout: seconds without read progress after which a task attempt is stopped and counts as failed. With None,
+            there is no timeout.
         resources: what each task needs, such as ``{"memory": "2GiB", "cpu": 1}``. Only as many tasks run at a time as
             fit.
         skipped: the dead-letter file for skipped records, as JSON lines. They are always also available in
@@ -109,8 +112,9 @@ class Cluster(NamedTuple):
             them agree, which protects against this many faulty workers. Each extra worker costs the job's CPU time
             again.
 
-    The other arguments are those of :class:`Local`; ``memory``, ``tmp`` and ``tmp_limit`` are for this process.
-    Results that it fetches from workers do not count toward ``tmp_limit``.
+    The other arguments are the same as for :class:`Local`, except that ``memory``, ``tmp`` and ``tmp_limit`` apply to
+    your program's process, not to the workers. Results that your program fetches from workers do not count toward
+    ``tmp_limit``.
 
     Example:
         This needs a cluster whose workers can read ``/data/corpus``.
@@ -141,8 +145,8 @@ class Cluster(NamedTuple):
     def wait_for_workers(self, count: int, timeout: float | None = None) -> int:
         """Waits until ``count`` workers are ready, and returns the number of ready workers.
 
-        Only workers whose versions match this process count. A job is planned for the workers that are present when it
-        starts. The coordinator need not be up yet.
+        A worker is counted only if its software versions match your program's. A job is planned for the workers that
+        are present when it starts. The coordinator need not be up yet.
 
         Args:
             count: the number of workers, not the number of task slots.

@@ -56,19 +56,23 @@ class MapReduce:
     ``self`` therefore lives only as long as its task.
 
     A method yields pairs, returns an iterable of them, or returns one pair, as in ``return key, total``. If a returned
-    tuple could also mean several elements, it is flattened and a note is printed.
+    tuple could be either one pair or a sequence of several results, mrcore treats it as a sequence and prints a note.
 
     Attributes:
-        combine: an aggregate, such as ``mr.Sum()``; ``reduce`` then gets its result as the only value. Or a method
-            ``combine(self, key, values, ctx)`` that yields pairs of the same key. It is called on parts of a key's
-            values, any number of times, so it must be associative, and the class must have ``reduce``, too.
+        combine: the combiner, which partly aggregates the output of ``map`` before the shuffle. It has two forms:
+            - An aggregate, such as ``mr.Sum()``. ``reduce`` then receives the aggregate's result as the key's only
+              value.
+            - A method ``combine(self, key, values, ctx)`` that yields pairs with the same key. It may be called any
+              number of times on parts of a key's values, so it must be associative. The class must also define
+              ``reduce``.
         encoding: the encoding of the input text. If it is set, records are str, and invalid lines are errors. By
             default records are bytes. UTF-16, EBCDIC, UTF-7 and ISO-2022 are not supported.
         resources: what each task needs, such as ``{"memory": "2GiB", "cpu": 1}``; see :class:`mrcore.Local`.
-        grouping_fields: for a secondary sort, the number of leading fields of a tuple key that form the group key.
-            ``reduce`` is called once per group. It and ``partition`` receive the group key in place of the key: the
-            first field, or a tuple if there are several. The values arrive sorted by their full keys, and
-            ``values.items()`` yields ``(full key, value)`` pairs. ``combine`` still applies to each full key.
+        grouping_fields: for a secondary sort, the number of leading fields of a tuple key that form the group key. For
+            example, with ``(user, time)`` keys and ``grouping_fields = 1``, ``reduce`` is called once per user.
+            ``reduce`` and ``partition`` receive the group key, which is a tuple if it has several fields. The values
+            arrive sorted by their full keys, and ``values.items()`` yields ``(full key, value)`` pairs. ``combine``
+            still applies to each full key.
         descending_fields: the indexes of the fields of a tuple key that sort from largest to smallest. In these fields,
             None sorts first.
         map_only: if true, there is no shuffle, and the output is what ``map`` yields, in input order. ``reducers=0``
@@ -123,8 +127,10 @@ class MapReduce:
 
         Keys are bytes, str, numbers, bool, dates, times, or tuples of these. All keys of a job have the same type, but
         None is allowed anywhere, and sorts last. NaN, lone surrogates, times of day with a zone, and subclasses such as
-        named tuples are rejected as keys. Values are anything that can be pickled; int, float, str, bytes, and tuples,
-        lists and dicts of these are the fastest.
+        named tuples are rejected as keys.
+
+        Values are anything that can be pickled; int, float, str, bytes, and tuples, lists and dicts of these are the
+        fastest.
 
         Example:
             >>> class WordCount(mr.MapReduce):
@@ -143,8 +149,8 @@ class MapReduce:
     def reduce(self, key: Any, values: Any, ctx: Context) -> Iterable[Any]:
         """Yields pairs for a key. ``values`` can be read once, in input order.
 
-        If the class does not define ``reduce``, the output is one ``(key, aggregate)`` pair per key. If it has no
-        aggregate either, the output is all pairs, sorted by key.
+        If the class does not define ``reduce``, but its ``combine`` is an aggregate such as ``mr.Sum()``, the output is
+        one ``(key, result)`` pair per key. With neither, the output is all pairs from ``map``, sorted by key.
 
         Example:
             >>> class PagesByUser(mr.MapReduce):
@@ -186,8 +192,10 @@ class MapReduce:
         """Called after the last record or key of each task; ``ctx.phase`` is ``"map"`` or ``"reduce"``.
 
         It may yield pairs. In a map task they are shuffled with the other pairs; in a reduce task they are written
-        last. If it yields pairs, or if the task fails, globals and class attributes are reset, so that no count is
-        emitted twice.
+        last.
+
+        If ``teardown`` yields pairs, or if the task fails, mrcore resets your global variables and class attributes.
+        This keeps the worker's next task from emitting the counts accumulated there a second time.
 
         Example:
             >>> class LongestLine(mr.MapReduce):

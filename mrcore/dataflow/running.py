@@ -117,17 +117,24 @@ def run(
 ) -> Any:
     """Runs a job to completion: a class with ``map`` and ``reduce``, or several dataset sinks together.
 
+    To write several outputs in one job, create each with ``run=False``, and pass them as a list. Shared work is
+    computed once, and the outputs appear together or not at all. The exception is output to a terminal or a pipe, which
+    cannot be taken back.
+
+    With a list of sinks, the only other arguments allowed are ``executor``, ``workers``, ``memory`` and ``split``. To
+    resume such a job, pass ``resume=True`` to each sink.
+
+    If a list of sinks has both an ordered result, such as ``collect()``, and a directory of part files, your functions
+    after the last shuffle run twice: once for each kind of output.
+
     Args:
-        job: a class derived from :class:`MapReduce`, or an instance. Or a list of sinks created with ``run=False``:
-            shared work is computed once, and their outputs appear together or not at all. A list takes no other
-            arguments than ``executor``, ``workers``, ``memory`` and ``split``, so resuming needs ``resume=True`` on
-            each sink. Output to a terminal or pipe cannot be taken back. Functions after the last shuffle run once for
-            the ordered results, and again for part files.
+        job: a subclass of :class:`MapReduce`, an instance of one, or a list of sinks created with ``run=False``.
         inputs: files, directories, glob patterns, or ``-`` for standard input.
-        output: a directory for part files, with ``_manifest.json`` and ``_SUCCESS``; or a file, with ``single`` or with
-            a name such as ``out.tsv``. None: the pairs stay in memory, and ``result.read()`` gives them.
-        reducers: number of part files; by default one per 256 MiB of input, in powers of two. 0: run only
-            ``map``, and keep its output in input order, with a part file for each split.
+        output: the output directory, which gets part files, ``_manifest.json`` and ``_SUCCESS``. The output is a single
+            file instead if you pass ``single``, or a name such as ``out.tsv``. With None, the pairs stay in memory, and
+            ``result.read()`` returns them.
+        reducers: the number of part files; by default one per 256 MiB of input, rounded to a power of two. With 0, only
+            ``map`` runs, and each map task writes its own part file, in input order.
         executor: where the job runs, such as :class:`mrcore.Inline` or :class:`mrcore.Cluster`; by default
             ``mrcore.Local()``.
         workers, memory: as for :meth:`mrcore.Dataset.collect`.
@@ -136,14 +143,15 @@ def run(
         overwrite: replace existing output.
         resume: continue an interrupted job in ``output``. Only the missing work runs, plus any stages whose code has
             changed. If there is nothing to continue, the job starts from the beginning; if the output is complete,
-            nothing runs. It is an error if an input, or an option that affects the result, has changed. An interrupted
-            job also requires the same ``split``, and complete output requires the same code.
+            nothing runs. It is an error if an input, or an option that affects the result, has changed. It is also an
+            error to change ``split`` for an interrupted job, or to change the code when the output is already complete.
         verify: test on the job's values that the combiner is associative, and that an aggregate has its declared
             properties.
         compression, all_files: as for :func:`mrcore.read_text`.
         max_attempts, skip_bad, speculation, timeout, resources: override the executor's settings; see
             :class:`mrcore.Local`. ``resources`` also overrides the attribute of the job's class.
-        output_compression: as ``compression`` of :meth:`mrcore.Dataset.write_tsv`.
+        output_compression: how to compress the output, such as ``"gzip"``; see ``compression`` in
+            :meth:`mrcore.Dataset.write_tsv`.
 
     Returns:
         A :class:`mrcore.JobResult`; for a list of sinks, a tuple with one result per sink, in order.
@@ -209,10 +217,11 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
 
     Jobs that a program runs at the same time share one memory budget.
 
-    Sinks of an unbounded dataset run as a stream. They take ``state=DIR`` and the other options of
-    :class:`StreamOptions`, and their handle is a :class:`StreamHandle`, which can stop them. They share sources and
-    operators, but a Python function that feeds two different datasets runs once for each, unless ``named()`` declares
-    its columns.
+    If the sinks' datasets are read with ``follow=True``, they run as one stream. Pass ``state=DIR`` and any other
+    :class:`StreamOptions`. The call returns a :class:`StreamHandle`, with which you can stop the stream.
+
+    The sinks of a stream share their sources and operators. However, a Python function that feeds two different
+    datasets runs once for each, unless you declare its output columns with ``named()``.
 
     Raises:
         UsageError: an argument is invalid. ``handle.wait()`` raises all other errors.

@@ -44,44 +44,56 @@ STORE_EPOCH_US = 1_000_000
 class StreamOptions(TypedDict, total=False):
     """The keyword arguments that a stream takes in addition to ``state``, in ``write_*()`` and ``submit()``.
 
-    ``state`` is the directory from which the stream resumes after a stop or a crash; one stream at a time can use it.
-    It may be a URL in an object store with conditional writes, such as ``s3://bucket/clicks/``. Any machine can then
-    resume the stream, so its sources and sinks must not be local files. Every epoch is durable, and lasts one second by
-    default. The state contains pickles, so write access to it allows running code in the stream.
+    ``state`` is the directory from which the stream resumes after a stop or a crash. Only one stream at a time can use
+    it. The state contains pickles, so anyone who can write to it can run code in the stream.
+
+    ``state`` may also be a URL in an object store with conditional writes, such as ``s3://bucket/clicks/``. Any machine
+    can then resume the stream, so its sources and sinks must not be local files. With such a state, every epoch
+    (micro-batch) is stored durably, and lasts one second by default.
 
     Options of a sink created with ``run=False`` apply to the whole stream, except ``compact``, which is per sink.
 
     Attributes:
-        sync: what survives a power failure. With ``epoch``, all output that readers have seen survives; with
-            ``interval``, all but about the last second. A process crash never loses or duplicates rows.
-        epoch: the minimum interval between epochs; only a stop, a drain and a cut do not wait for it. By default, the
-            rows of a window are emitted as soon as it closes, and all other rows at most ten times a second; a stream
-            with a backlog and a slow sink then makes larger epochs, of up to 10 seconds of reading.
-        snapshot: the checkpoint interval for open windows. After a crash, later input is replayed.
-        compact: merge the files of old epochs into files of up to this size, such as ``"256MiB"``. By default each
-            epoch keeps its own files. Only mrcore's readers are guaranteed to see each row exactly once during a merge.
-        on_gap: what happens when input was deleted before it was read: with ``fail`` the stream ends, and the error
-            names the file or the offsets; with ``skip`` it continues, and ``files_lost`` or ``gaps_skipped`` counts it.
-        on_partial: what happens when a sink has committed only the first rows of an epoch, the remaining rows were lost
-            with their machine, and the replay produces different rows. ``fail`` ends the stream. ``resend`` sends the
-            whole replayed epoch, which duplicates input. ``resume`` skips as many rows as the sink already has, which
-            is exact if only values differ, and otherwise loses or duplicates rows.
-        upgrade: resume even though stateless transformations, functions or ``disorder`` changed, or inputs were
-            removed. Source offsets, open windows and the output are kept. A change that is incompatible with the state
-            is still rejected. The state of an operator is found by its ``name=``, and the tables of joins are read
-            again.
-        drop_state: upgrade, and discard the state of the operators with these names, which then begin empty. A restart
-            with the same option does not discard it again.
+        sync: how much output a power failure can lose. With ``epoch``, all output that readers have seen survives. With
+            ``interval``, the default, about the last second can be lost, and with ``none``, more. A process crash never
+            loses or duplicates rows. A stream always uses ``epoch`` if it writes to a server or keeps its state in an
+            object store.
+        epoch: the minimum interval between epochs, the micro-batches in which a stream commits its output. ``stop()``,
+            ``drain()`` and ``cut()`` end an epoch without waiting. By default, a window's rows are emitted as soon as
+            it closes, and other rows at most ten times a second. If a stream has a backlog and a slow sink, its default
+            epochs grow to as much as 10 seconds of reading.
+        snapshot: how often the stream saves a checkpoint of its open windows. After a crash, it processes the input
+            since the last checkpoint again.
+        compact: merge older output files into files of up to this size, such as ``"256MiB"``. By default each epoch
+            (micro-batch) keeps its own files. Only mrcore's readers are guaranteed to see each row exactly once during
+            a merge.
+        on_gap: what to do when input was deleted before the stream read it. ``fail`` ends the stream, with an error
+            that names the file or the offsets. ``skip`` continues, and counts the loss in ``files_lost`` or
+            ``gaps_skipped``.
+        on_partial: what to do when a half-written epoch (micro-batch) cannot be completed. This happens if a machine is
+            lost after a sink has committed the epoch's first rows, and recomputing the epoch gives different rows.
+            - ``fail`` ends the stream.
+            - ``resend`` sends the whole recomputed epoch, so some input is reflected in the sink twice.
+            - ``resume`` skips as many recomputed rows as the sink already has. This is correct if the rows differ only
+              in their values, and otherwise loses or duplicates rows.
+        upgrade: resume with a changed program, keeping the input offsets, open windows and output. You need it, for
+            example, after you change a stateless step such as ``filter``, change ``disorder``, or remove an input.
+            Editing only a function's body needs just a restart. An upgrade finds each operator's state by its
+            ``name=``, reloads joined tables, and refuses changes that do not fit the saved state. See
+            docs/operations/stream-upgrades.md.
+        drop_state: the names of operators whose saved state is discarded, so that they start empty. It implies
+            ``upgrade``. Restarting with the same option does not discard their state again.
         skip_bad: how many bad rows may be skipped: a total since the stream started, or a rate such as ``"1%"`` of the
             last rows of each file or partition. A row is bad if it cannot be parsed, if an expression or a function
             fails on it, or if a sink refuses it.
         skipped: the dead-letter file, to which each bad row is appended once; by default ``skipped.jsonl`` in the state
-            directory. If the state is in an object store, this option is not allowed, and the rows go to one object per
-            epoch under ``skipped/``.
-        olddir: the directory into which the logs are rotated, if it is not near them, as with logrotate's ``olddir``.
-        standby: wait while another process holds the state, and take over when it stops or dies. If the state is in an
-            object store, a crash is detected within six seconds, and a process that has lost the state becomes a
-            standby again. A standby ends once the stream has been drained.
+            directory. If the state is in an object store, this option is not allowed, and the rows go to objects under
+            the state's ``skipped/`` prefix, one per epoch (micro-batch).
+        olddir: the directory into which logs are rotated, as with logrotate's ``olddir``. Without it, the stream looks
+            for rotated files only in and near the log's own directory.
+        standby: wait while another process runs the stream with the same ``state``, and take over when it stops or
+            dies. If the state is in an object store, a crash is detected within six seconds, and a process that has
+            been replaced becomes a standby again. A standby ends once the stream has been ended permanently by a drain.
 
     Example:
         >>> counts = mr.read_csv("clicks/", follow=True).with_time("ts").window(mr.Tumbling("1m")).len()

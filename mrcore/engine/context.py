@@ -54,9 +54,11 @@ _NO_FILE = Kind(
 def context() -> Context:
     """Returns the :class:`Context` of the task that is calling a function, with counters and the record's file.
 
-    It works in every user function of a batch job, and in any code that they call. Counters include only the attempts
-    whose output is used, so retries add nothing. A note is shown if the plan repeats or omits calls, as ``sample()``
-    does. Counts from the trial calls of ``map_batches()`` and ``verify()`` are discarded.
+    It works in every user function of a batch job, and in any code that they call.
+
+    A retried task is counted only once. Counts are discarded when mrcore calls a function just to inspect it, as
+    ``map_batches()`` and ``verify()`` do. If a job repeats or omits calls of your function, as it may with
+    ``sample()``, mrcore prints a note.
 
     Raises:
         UsageError: no task of a batch job is running in this thread.
@@ -127,8 +129,8 @@ class RecordInput:
 
     Attributes:
         file: the record's file, as the job's inputs name it; ``-`` for standard input. It is None if the record does
-            not come straight from a file: in a reduce task, after any other step that stores elements, and for
-            ``from_items()``.
+            not come straight from a file: in a reduce task, after a step that stores elements on disk, such as
+            ``cache()``, and for ``from_items()``.
 
     Example:
         >>> def locate(line):
@@ -153,11 +155,13 @@ class RecordInput:
 
     @property
     def offset(self) -> int:
-        """Offset of the record's first byte in the file; approximate for tokens of a pattern or of Unicode words.
+        """The offset of the record's first byte in its file.
 
-        In Parquet and Arrow it is the row number, and for ``from_items()`` the item's index. For a batch it is the
-        offset of the first record. In ``map_partitions()``, the file and the offset refer to the most recently read
-        record. It is 0 if there is neither a file nor an index.
+        For words from the ``unicode`` or ``regex:`` tokenizer, the offset is approximate.
+
+        In Parquet and Arrow files, the offset is the row number, and for ``from_items()`` the item's index. For a batch
+        it is the offset of the first record. In ``map_partitions()``, the file and the offset refer to the most
+        recently read record. It is 0 if there is neither a file nor an index.
         """
         return self._at()
 
@@ -196,7 +200,9 @@ class _LeftInput(RecordInput):
 
 
 class Context:
-    """The ``ctx`` of one task. The methods of a class get it, and :func:`mrcore.context` returns it to any function.
+    """The context of one task: the ``ctx`` argument of a ``MapReduce`` class's methods.
+
+    Any other function can get it from :func:`mrcore.context`.
 
     Attributes:
         task: number of the task in its phase.

@@ -70,9 +70,8 @@ def _get_interruptibly(events: queue.SimpleQueue[JobEvent]) -> JobEvent:
 class JobHandle(Generic[R]):
     """A job that runs in the background; returned by ``mr.submit()`` and ``Dataset.submit()``.
 
-    The program does not exit before the job has ended, unless an interrupt (Ctrl-C) ends the program: that interrupts
-    all of its jobs. If a job fails after the end of the program, its error is printed. To stop a job early, call
-    :meth:`cancel`.
+    Your program waits for the job before it exits. If Ctrl-C ends the program, all of its jobs are interrupted. If a
+    job fails while the program is waiting to exit, its error is printed. To stop a job early, call :meth:`cancel`.
 
     Args:
         work: runs the job, and raises its error if it fails.
@@ -113,9 +112,14 @@ class JobHandle(Generic[R]):
     def progress(self) -> Progress:
         """The job's current progress.
 
-        Its attributes include ``stage``, the name of the running stage; ``number`` and ``stages``, its position and the
-        number of stages; ``share``, how much of it is done, from 0 to 1; ``done`` and ``tasks``, its completed tasks
-        and all of them; and ``bytes_in``, ``seconds``, ``workers`` and ``failed``.
+        The progress object has these attributes, among others:
+
+        - ``stage`` is the name of the running stage, ``number`` is its position, and ``stages`` is the number of
+          stages.
+        - ``share`` is the fraction of the stage that is done, from 0 to 1.
+        - ``done`` is the stage's number of completed tasks, and ``tasks`` is its total number of tasks.
+        - ``bytes_in``, ``seconds``, ``workers`` and ``failed`` give the bytes read, the elapsed time, the number of
+          workers and the failed attempts.
 
         Example:
             >>> handle = mr.read_text("book.txt").words().count().submit()

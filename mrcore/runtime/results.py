@@ -42,19 +42,21 @@ class JobResult(NamedTuple):
         counters: your own counters, and built-in ones such as ``bytes_in``, ``records_in``, ``records_out``,
             ``bytes_out``, ``records_skipped``, ``spills``, ``map_tasks`` and ``reduce_tasks``.
         seconds: the time of each phase, and the ``total``.
-        used: resource usage. ``memory_peak`` is the peak memory of any task and ``tmp_peak`` the peak size of the
-            intermediate files, in bytes. On a cluster, ``network_between_workers`` and ``network_to_driver`` are the
-            bytes of task outputs that were fetched, including by attempts that failed or were not committed. Unlike the
-            counters, these depend on where tasks ran. If mappers were translated, there are also
-            ``records_translated``, and ``records_fallback`` for the records that fell back to CPython.
+        used: resource usage. Unlike the counters, these figures depend on where tasks ran.
+            - ``memory_peak`` is the peak memory of any task, and ``tmp_peak`` is the peak size of the intermediate
+              files, both in bytes.
+            - On a cluster, ``network_between_workers`` and ``network_to_driver`` are the bytes of task output fetched
+              by workers and by your program. They include attempts that failed or whose output was not used.
+            - If mrcore translated a Python mapper to native code, ``records_translated`` counts the records that ran
+              natively, and ``records_fallback`` the records that needed CPython.
         plan: how the job was run: workers, memory, splits.
         id: the job's name in the history (``mrcore jobs``); empty if it has none.
         was_complete: whether an earlier run had completed the output, so that nothing was run.
         elements: the output of a job that returns it in memory.
         number: the result of a job that computes one number.
         skipped: the rows and records that ``skip_bad`` skipped, each as a dict of ``file``, ``row`` or ``line``,
-            ``byte``, ``column``, ``reason`` and ``text``; only the first ones if there are very many. A message has
-            ``source``, ``partition`` and ``offset`` as its position.
+            ``byte``, ``column``, ``reason`` and ``text``. If there are very many, only the first are listed. For a
+            message from a source such as Kafka, the position is given by ``source``, ``partition`` and ``offset``.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")
@@ -102,12 +104,14 @@ class JobResult(NamedTuple):
 
     @property
     def distinct(self) -> int | None:
-        """The name that ``number`` had in mrcore 0.1.0, where only ``distinct()`` computed one."""
+        """An alias of ``number``, for compatibility with mrcore 0.1.0."""
         return self.number
 
     @property
     def types(self) -> tuple[tuple[str | None, ...], ...]:
-        """The column types of each output, as the manifest lists them; empty unless functions wrote pairs or text.
+        """The column types of each output, as listed in ``_manifest.json``.
+
+        It is empty unless the output consists of pairs or text from Python functions.
 
         Example:
             >>> mr.from_items([("a", 1.5)]).map(tuple).write_tsv("pairs/").types
@@ -119,7 +123,8 @@ class JobResult(NamedTuple):
         """Yields the elements of the output with their types, one part file after another.
 
         Raises:
-            BadRecordError: the text is not in the dataset's encoding; native code writes it unchecked.
+            BadRecordError: the output has text that is invalid in the dataset's encoding. Native code does not check
+                text as it writes.
             CorruptionError, InputError: a file of the output is corrupt, or cannot be read.
 
         Example:
@@ -143,7 +148,8 @@ PipelineResult = JobResult  # in mrcore 0.1.0, jobs with Python functions had a 
 class JobResults(tuple[JobResult, ...]):
     """The results of a job with several sinks: one per sink, in the order given.
 
-    The counters of each result are those of the whole job, except its own ``records_out`` and ``bytes_out``.
+    In each result, ``records_out`` and ``bytes_out`` count only that sink's output. All other counters cover the whole
+    job.
 
     Attributes:
         outputs: paths of all files that were written.

@@ -32,15 +32,18 @@ COLUMNS = (Column("id", "int"), Column("text", "string"))
 
 
 class SinkContract:
-    """The tests of a sink. A subclass has two fixtures, which share a destination that is empty for each test.
+    """A pytest suite for your :class:`mrcore.StreamSink`.
+
+    Subclass it, and define the fixtures ``new_sink`` and ``read_rows``. Both must refer to the same destination, which
+    is empty at the start of each test.
 
     ``new_sink()`` returns a new sink that is not open. ``read_rows()`` returns the committed rows in any order, as
     dicts with the columns ``id`` (int) and ``text`` (string). Tests of the cursor are skipped for a sink without one.
 
     Attributes:
         odd_texts: unusual values that the sink must store unchanged.
-        many_rows: the number of rows in a large epoch. If the sink commits an epoch in parts, set it to more than two
-            parts.
+        many_rows: the number of rows in a large test batch. If your sink splits a batch into several transactions,
+            choose a number that needs more than two.
 
     Example:
         ``Ledger`` is your sink, and ``database`` your fixture. pytest runs the inherited tests.

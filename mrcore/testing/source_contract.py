@@ -35,7 +35,10 @@ MEMORY = 16 << 20
 
 
 class SourceContract:
-    """The tests of a source. A subclass has two fixtures, which share two partitions that are empty for each test.
+    """A pytest suite for your :class:`mrcore.StreamSource`.
+
+    Subclass it, and define the fixtures ``source`` and ``append``. Both must refer to the same two partitions, which
+    are empty at the start of each test.
 
     ``append(partition, values)`` adds messages to partition 0 or 1, in the order of ``source.partitions()``, and
     returns when a reader could get them.
@@ -43,7 +46,7 @@ class SourceContract:
     Attributes:
         odd_values: unusual messages that the source must deliver unchanged.
         many: the number of messages in a long partition; it must be more than a single read returns.
-        patience_s: how long a reader may stay pending before the test fails.
+        patience_s: how many seconds a reader may keep returning ``PENDING`` before the test fails.
 
     Example:
         ``Journal`` is your source, and ``server`` your fixture. pytest runs the inherited tests.

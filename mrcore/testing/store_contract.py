@@ -26,7 +26,7 @@ THREADS = 16
 
 
 class ReadOnlyStoreContract:
-    """The tests of a store that only reads. A subclass has two fixtures, and overrides :meth:`write`.
+    """A pytest suite for a read-only store. Subclass it, define two fixtures, and override :meth:`write`.
 
     The fixture ``store`` is the :class:`mrcore.Store`. The fixture ``folder`` is the key, with a trailing slash, of a
     directory that is empty for each test; or ``""`` if the whole store is empty.
@@ -60,7 +60,7 @@ class ReadOnlyStoreContract:
             assert _listed(store, folder, name, deep=True) == _listed(store, folder, name, deep=False) == [], name
 
     def test_a_listing_of_matches_has_all_names_with_the_beginning(self, store: Store, folder: str) -> None:
-        """``list_matches()`` finds all names with a prefix, giving a subdirectory as itself or as its objects."""
+        """``list_matches()`` finds all names with a prefix. It may list either a subdirectory or the objects in it."""
         self._fill(store, folder, ["a", "ab", "ab-1", "abc/d", "b"])
         _skip_unless_it_lists(store)
         names = [entry.key.removeprefix(folder) for entry in store.list_matches(folder, "ab")]
@@ -137,7 +137,7 @@ class ReadOnlyStoreContract:
 
 
 class StoreContract(ReadOnlyStoreContract):
-    """The tests of a store that reads and writes. A subclass has the fixtures of :class:`ReadOnlyStoreContract`.
+    """A pytest suite for a writable store. Subclass it, with the fixtures of :class:`ReadOnlyStoreContract`.
 
     Attributes:
         large_bytes: the size of an object that the store uploads in parts.
@@ -213,7 +213,7 @@ class StoreContract(ReadOnlyStoreContract):
         assert _listed(store, folder, "", deep=True) == [(name, 2) for name in names]
 
     def test_copy_and_move_create_or_replace(self, store: Store, folder: str) -> None:
-        """Both accept a new target directory and an empty source. Only ``copy`` must preserve the source."""
+        """``copy`` and ``move`` accept an empty object and a new directory. Only ``copy`` must keep the source."""
         self._fill(store, folder, ["a", "b", "old"])
         self.write(store, folder + "empty", b"")
         for source, target, data in (("a", "k=a%2Fb é/c", b"a"), ("b", "old", b"b"), ("empty", "e", b"")):

@@ -75,10 +75,13 @@ def stream_source(columns: Mapping[str, str | type]) -> Dataset[dict[str, Any]]:
 class StreamDriver:
     """Feeds test rows to a dataset that is built on :func:`stream_source`: with windows, ``process()`` or joins.
 
-    Times are microseconds since 1970, or datetimes with a zone. Partitions are numbered from 0, and each exists from
-    the first call that names it. If the dataset has several sources, each call selects one with ``source=``: the
-    dataset that :func:`stream_source` returned, or a dataset derived from it. Partition 0 of each source then exists
-    from the start.
+    Give times as microseconds since 1970, or as datetimes with a time zone.
+
+    A partition stands for one input with its own watermark, such as a file. Partitions are numbered from 0, and each is
+    created by the first call that names it.
+
+    If the dataset has several sources, as in a join, select one in each call with ``source=``. Pass the dataset that
+    :func:`stream_source` returned, or a dataset derived from it. Partition 0 of each source then exists from the start.
 
     Raises:
         UsageError: the dataset uses a transformation that streams do not support.
@@ -133,7 +136,7 @@ class StreamDriver:
         """Feeds the next row of a partition to the program.
 
         Args:
-            value: a row; columns that it lacks are None. A datetime without a zone is in UTC there, as in files.
+            value: a row; columns that it lacks are None. A datetime in the row is taken as UTC if it has no time zone.
             time: the event time; by default the value of its ``with_time()`` column.
 
         Raises:
@@ -248,8 +251,8 @@ class StreamDriver:
         grown also has ``replaces``: the bounds of the windows whose results it supersedes.
 
         With ``window(..., early=)``, each open window that has changed since the last call also emits a row, whose
-        ``pane`` is ``early``. So do the groups of ``changes()``. A test has no wall clock, so each call counts as the
-        end of an early-firing interval.
+        ``pane`` is ``early``. Likewise, ``changes()`` emits each group that has changed. A test has no wall clock, so
+        each call counts as the end of an early-firing interval.
         """
         if (self._graph.code.early or self._graph.changes) and not self._has_finished:
             self._close_epoch(is_early=True)

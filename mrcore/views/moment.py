@@ -40,10 +40,11 @@ class AsOf(NamedTuple):
 
     Attributes:
         version: the view's version; each ``write_view()`` creates a new one.
-        cut: the last epoch that the batch part covers; None if the view has no batch part or no stream.
-        epoch: the last epoch that the answers include; None if the view has no stream.
-        watermark: windows up to this time had closed by that epoch. It is None if none had or the rows have no event
-            time, and ``datetime.max`` if the stream was drained.
+        cut: the stream's last epoch (micro-batch) whose input the view's batch job covered. It is None unless the view
+            has both a batch job's results and a stream.
+        epoch: the stream's last epoch (micro-batch) that the answers include; None if the view has no stream.
+        watermark: the event time up to which the view's windows have closed. It is None if no window has closed or the
+            rows have no event time, and ``datetime.max`` if the stream was drained.
     """
 
     version: int

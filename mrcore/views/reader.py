@@ -37,10 +37,10 @@ class ServedView:
 
     ``view[key]`` returns the value of a key, and ``key in view`` tests for a key. After ``count()``, a key is a word as
     bytes or str, and its value is a number. In a view of rows, a key is the value of the ``group_by`` column, or a
-    tuple for several columns, with the start of the window first; its value is the row.
+    tuple for several columns, and its value is the row. For window results, the key begins with the window's start.
 
-    Each result reflects a single epoch. As long as the view has the same stream, that epoch is never earlier than the
-    epoch of the previous result.
+    Each query sees the view as it was at the end of one of the stream's epochs (micro-batches). A later query never
+    sees older data, as long as the same stream feeds the view.
 
     Args:
         folder: the absolute path of the view's directory.
@@ -79,7 +79,7 @@ class ServedView:
         self._fresh = self._poll()  # the cached snapshot and its expiry time
 
     def now(self) -> Moment:
-        """Returns a snapshot of the view, which has the same methods, to run several queries against one epoch."""
+        """Returns a snapshot of the view, which has the same methods, to run several queries on the same data."""
         moment, until_s = self._fresh
         if monotonic() < until_s:
             return moment
@@ -89,7 +89,7 @@ class ServedView:
 
     @property
     def as_of(self) -> AsOf:
-        """The version, the cut, the epoch and the watermark of the view as it is now; see :class:`AsOf`."""
+        """How up to date the view is, as an :class:`AsOf`."""
         return self.now().as_of
 
     def __getitem__(self, key: Any) -> Any:
@@ -103,7 +103,7 @@ class ServedView:
         return key in self.now()
 
     def scan(self, start: Any = None, stop: Any = None, limit: int = 1000) -> list[Any]:
-        """Returns elements in key order, in the form of :meth:`mrcore.Dataset.collect`.
+        """Returns a range of elements in key order. They have the same form as in :meth:`mrcore.Dataset.collect`.
 
         The words of ``words().count()`` are bytes here, even if the reader has an ``encoding``.
 
@@ -123,7 +123,8 @@ class ServedView:
 
         Args:
             beginning: the start of a word; or the leading columns of a key, of which the last one may be partial if it
-                is text. So ``("DE", "")`` finds all cities of ``"DE"``, and ``"DE"`` also finds those of ``"DEU"``.
+                is text. For example, with ``(country, city)`` keys, ``("DE", "")`` finds all cities in ``"DE"``,
+                whereas ``"DE"`` alone also matches the country ``"DEU"``.
             limit: the maximum number of elements.
         """
         return self.now().prefix(beginning, limit)

@@ -26,12 +26,13 @@ class Tumbling:
     """Tumbling windows: fixed-size, non-overlapping windows. Each event is in exactly one.
 
     Args:
-        size: the window length, such as ``"10s"``, ``"1w"``, ``"1mo"``, ``"1q"`` or ``"1y"``. Windows count from
-            1970-01-01T00:00, so those of ``"7d"`` start on Thursdays. Those of weeks start on Mondays. Months have no
-            fixed length, so they cannot be mixed with other units, and ``gap``, ``grace`` and ``disorder`` do not take
-            them.
-        offset: moves all starts, such as ``"6h"``, or ``"-1d"`` for weeks from Sunday. Windows of months may also
-            move by months.
+        size: the window length, such as ``"10s"``, ``"1w"``, ``"1mo"``, ``"1q"`` or ``"1y"``.
+            - Windows are aligned to 1970-01-01T00:00, so ``"7d"`` windows start on Thursdays. Windows given in weeks,
+              such as ``"1w"``, start on Mondays.
+            - Months have no fixed length, so they cannot be mixed with other units. For the same reason, the durations
+              ``gap``, ``grace`` and ``disorder`` cannot be given in months.
+        offset: shifts the start of every window, for example by ``"6h"``, or by ``"-1d"`` for weeks that start on
+            Sunday. If the size is in months, the offset may be too.
         zone: a time zone such as ``"Europe/Berlin"``. Windows then span calendar days there, which have 23 or 25
             hours where clocks change.
 
@@ -74,13 +75,13 @@ class Sliding:
 
     Args:
         size: the window length, such as ``"60s"`` or ``"3mo"``.
-        every: the slide, which is the interval between the starts of consecutive windows. They start where
-            :class:`Tumbling` windows of this size do.
+        every: the slide, which is the interval between the starts of consecutive windows. With ``"10s"``, the windows
+            start at the same times as 10-second :class:`Tumbling` windows.
         offset: as for :class:`Tumbling`.
 
     Raises:
         UsageError: an argument is not a duration; ``every`` exceeds the size, which would drop events; or only one of
-            the two has months.
+            ``size`` and ``every`` is given in months.
 
     Example:
         >>> clicks = mr.read_csv("clicks/").with_time("ts")
@@ -121,8 +122,8 @@ class Sessions:
 
     An event exactly ``gap`` after the last one still joins its session. A session ends ``gap`` after its last event.
 
-    A session stays open while the watermark is exactly at its end, so the sessions of a key do not depend on other keys
-    as long as no row is further behind than ``disorder``.
+    A session closes only when the watermark has passed its end, not when the two are equal. This way, another key's
+    event cannot close a session that an on-time event could still extend.
 
     Raises:
         UsageError: the gap is not a duration.

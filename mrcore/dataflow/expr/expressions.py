@@ -408,7 +408,7 @@ class Expr(NumberMethods, Operand):
         return self.is_between(least, most)
 
     def is_between(self, lower_bound: Any, upper_bound: Any, closed: str = "both") -> Expr:
-        """Whether the value is in an interval. A ``str`` is text; write :func:`col` for a column.
+        """Whether the value is in an interval. A ``str`` bound is a literal; use :func:`col` for a column.
 
         Args:
             closed: which bounds belong to the interval: ``both``, ``left``, ``right`` or ``none``.
@@ -492,11 +492,14 @@ class Expr(NumberMethods, Operand):
         return call("to_date", self) if format is None else call("parse_date", self, checked_format(format))
 
     def timestamp(self, format: str | None = None) -> Expr:  # noqa: A002
-        """Parses a string such as ``2026-01-31T12:30:00Z`` as a UTC timestamp, or gives null. A date gives midnight.
+        """Parses a string such as ``2026-01-31T12:30:00Z`` as a UTC timestamp.
+
+        A string that does not parse gives null, and a date gives midnight on that day.
 
         Args:
-            format: a ``strptime`` format, such as ``"%d/%m/%Y %H:%M"``; or ``"DMY"`` or ``"MDY"`` for the order of
-                day and month. None: common formats, with the order inferred from the column's first values.
+            format: a ``strptime`` format, such as ``"%d/%m/%Y %H:%M"``; or ``"DMY"`` or ``"MDY"`` for the order of day
+                and month. By default, common formats are recognized, and that order is inferred from the column's first
+                values.
 
         Example:
             >>> rows = mr.from_dict({"text": ["2026-01-31T12:30:00+01:00", "2026-02-01"]})
@@ -665,7 +668,7 @@ class Expr(NumberMethods, Operand):
     def upper(self) -> Expr:
         """The string in upper case, with the same number of characters.
 
-        So ``ß`` does not become ``SS``, as it does with :meth:`StringMethods.to_uppercase`.
+        For example, ``ß`` does not become ``SS``. For Unicode's full mappings, use :meth:`StringMethods.to_uppercase`.
 
         Example:
             >>> rows = mr.from_dict({"street": ["Große Straße"]})
@@ -713,7 +716,7 @@ class Expr(NumberMethods, Operand):
     def round(self, places: int = 0) -> Expr:
         """Rounds to ``places`` decimal places (to tens, hundreds and so on if negative); ties go to even.
 
-        It keeps the type, and takes at most 22 places.
+        The result has the same type as the input. ``places`` can be at most 22.
 
         Example:
             >>> rows = mr.from_dict({"x": [2.5, 3.5, 1234.567]})
@@ -733,7 +736,9 @@ class Expr(NumberMethods, Operand):
         return call("round", self, places)
 
     def extract(self, pattern: str, group: int | str | None = None) -> Expr:
-        r"""The match of a regular expression, or null: by default its first group, or else the whole match.
+        r"""The text that a regular expression matches, or null if there is no match.
+
+        By default, the result is the pattern's first group, or the whole match if the pattern has no groups.
 
         The pattern has the syntax of ``re``. With look-around or backreferences, Python evaluates it, which is slower.
 
@@ -949,7 +954,10 @@ class Expr(NumberMethods, Operand):
         return self._aggregate("implode")
 
     def top_k(self, k: int = 5) -> Expr:
-        """The ``k`` largest values, largest first: a list in ``agg()``, or rows as the only column of ``select()``.
+        """The ``k`` largest values, largest first.
+
+        In ``agg()``, the result is a list for each group. As the only column of ``select()``, it gives one row per
+        value.
 
         NaN is the largest number, and nulls come last. ``mr.top_k("v", k)`` leaves nulls out.
 
@@ -1212,9 +1220,10 @@ class Expr(NumberMethods, Operand):
         return self._ordered("backward_fill", WindowOptions(is_reversed=True), "fill")
 
     def cum_sum(self, *, reverse: bool = False) -> Expr:
-        """The running total: the sum of the values so far, or from the end with ``reverse``. It is null for a null.
+        """The running total: the sum of the values so far, or from the end with ``reverse``.
 
-        Floats are added in the order of the rows. An int sum beyond 64 bits fails the job.
+        A row whose value is null gets null. Floats are added in the order of the rows. An int sum beyond 64 bits fails
+        the job.
 
         Example:
             >>> rows = mr.from_dict({"x": [3, 1, 4]})
@@ -1228,7 +1237,7 @@ class Expr(NumberMethods, Operand):
         return self._ordered("cum_sum", WindowOptions(bool(reverse)))
 
     def cum_min(self, *, reverse: bool = False) -> Expr:
-        """The smallest value so far; null for a null.
+        """The smallest value so far. A row whose value is null gets null.
 
         Example:
             >>> rows = mr.from_dict({"x": [3, 1, 4]})
@@ -1242,7 +1251,7 @@ class Expr(NumberMethods, Operand):
         return self._ordered("cum_min", WindowOptions(bool(reverse)))
 
     def cum_max(self, *, reverse: bool = False) -> Expr:
-        """The largest value so far; null for a null.
+        """The largest value so far. A row whose value is null gets null.
 
         Example:
             >>> rows = mr.from_dict({"x": [3, 1, 4]})
@@ -1272,12 +1281,12 @@ class Expr(NumberMethods, Operand):
     def rolling_sum(self, window_size: int, *, min_samples: int | None = None) -> Expr:
         """The moving sum of the last ``window_size`` rows, including this one.
 
-        Up to a width of 10,000 rows, floats are added in the order of the rows, at a cost that grows with the width.
-        The sum of a wider frame, or of a span of time, is exact and then rounded. An int sum beyond 64 bits fails the
-        job.
+        In windows of up to 10,000 rows, floats are added in row order, so wider windows take longer. In larger windows,
+        and in windows defined by time, the sum is computed exactly and then rounded. An int sum beyond 64 bits fails
+        the job.
 
         Args:
-            min_samples: the result is null if fewer rows have a value; by default ``window_size``.
+            min_samples: how many non-null values the window needs for a non-null result; by default ``window_size``.
 
         Example:
             >>> rows = mr.from_dict({"x": [1, 5, 3, 4]})
@@ -1347,9 +1356,9 @@ class Expr(NumberMethods, Operand):
         The rows need not be sorted, and rows with equal times have the same result. A row whose time is null gets null.
 
         Args:
-            by: dates, timestamps, or ints.
+            by: the column with each row's time: dates, timestamps or ints.
             window_size: a duration such as ``"2h"`` or ``"1mo"``; for ints, a size such as ``"3i"``.
-            min_samples: the result is null if fewer rows have a value.
+            min_samples: how many non-null values the window needs for a non-null result.
             closed: which ends belong to the window: ``right``, ``left``, ``both`` or ``none``.
 
         Example:
@@ -1708,8 +1717,8 @@ _QUANTILES = {"nearest": "quantile_nearest", "linear": "quantile_cont"}
 def col(name: Any, *more_names: Any) -> Expr:
     """Returns the value of a column. In JSON, ``user.name`` names a value inside an object.
 
-    Several names, ``"*"``, a regular expression such as ``"^price_.*$"``, or a type such as ``mr.Int64`` repeat the
-    expression for each column.
+    To apply an expression to several columns, pass several names, ``"*"``, a regular expression such as
+    ``"^price_.*$"``, or a type such as ``mr.Int64``.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")
@@ -1957,7 +1966,8 @@ def _entry_of(value: Any) -> Any:
 def coalesce(*values: Any) -> Expr:
     """Returns the first non-null argument. A selector such as ``col("a", "b")`` expands to its columns, in order.
 
-    A ``str`` is text, except in a list that is the only argument, where it names a column.
+    A ``str`` argument is a literal value, not a column name. If you pass a single list, as in ``coalesce(["a", "b"])``,
+    its strings are column names.
 
     Example:
         >>> rows = mr.from_dict({"nickname": ["Annie", None], "name": ["Ann", "Bob"]})

@@ -151,7 +151,7 @@ class NumberMethods(Operand):
         return call("math.ceil", self)
 
     def sign(self) -> Expr:
-        """-1, 0 or 1, in the type of the value; NaN for NaN.
+        """The sign of the number: -1, 0 or 1, with the same type as the input. NaN stays NaN.
 
         Example:
             >>> rows = mr.from_dict({"x": [-5, 0, 12]})
@@ -181,7 +181,7 @@ class NumberMethods(Operand):
         return call("math.clip", self, value_or_column(lower_bound), value_or_column(upper_bound))
 
     def is_nan(self) -> Expr:
-        """Whether the number is NaN; null for null.
+        """Whether the number is NaN. A null input gives null.
 
         Example:
             >>> rows = mr.from_dict({"x": [1.5, float("nan"), float("inf")]})
@@ -195,7 +195,7 @@ class NumberMethods(Operand):
         return call("math.is_nan", self)
 
     def is_not_nan(self) -> Expr:
-        """Whether the number is not NaN; null for null.
+        """Whether the number is not NaN. A null input gives null.
 
         Example:
             >>> rows = mr.from_dict({"x": [1.5, float("nan"), float("inf")]})
@@ -263,18 +263,21 @@ class NumberMethods(Operand):
         """Converts the value to ``int`` (dropping the fraction), ``float``, ``str``, ``bool``, ``bytes`` or a time.
 
         In a cast to ``int``, NaN gives null, a value beyond 64 bits fails, and booleans become 1 and 0. A cast to
-        ``str`` gives the text that ``write_csv`` writes, and a cast to ``bytes`` encodes text as UTF-8.
-        ``mr.Datetime("ms")`` truncates; other time units and precisions are ignored.
+        ``str`` gives the text that ``write_csv`` writes, and a cast to ``bytes`` encodes text as UTF-8. A cast to
+        ``mr.Datetime("ms")`` truncates to milliseconds; other time units and precisions are ignored.
 
         Args:
-            kind: one of the types above, ``datetime.date``, ``datetime.datetime``, a Polars type such as ``pl.Int64``,
-                or a name such as ``"int64"``. List types such as ``list[int]`` convert the elements of lists, and
-                always fail on an element that cannot be converted.
+            kind: the target type: ``int``, ``float``, ``str``, ``bool``, ``bytes``, ``datetime.date``,
+                ``datetime.datetime``, a Polars type such as ``pl.Int64``, or a name such as ``"int64"``. List types
+                such as ``list[int]`` convert the elements of lists, and always fail on an element that cannot be
+                converted.
             strict: fail on a value that cannot be converted, such as a string that is not a number, or bytes that are
-                not UTF-8. By default, and unlike in Polars, the value becomes null and a note is printed. An int beyond
-                the range of a type such as ``mr.Int8`` fails too; by default it is kept, with a note.
-            narrow: give Parquet and Arrow output the width of a type such as ``mr.Int8`` or ``mr.Float32``. Floats are
-                rounded to it, and ints beyond its range cannot be converted. By default, numbers have 64 bits.
+                not UTF-8. By default, and unlike in Polars, the value becomes null and a note is printed. With
+                ``strict``, an int outside the range of a type such as ``mr.Int8`` also fails. Without it, that int is
+                kept, and a note is printed.
+            narrow: store the column in Parquet and Arrow output with the width of the target type, such as ``mr.Int8``
+                or ``mr.Float32``, instead of 64 bits. Floats are rounded to that width, and ints outside its range
+                count as values that cannot be converted.
 
         Example:
             >>> rows = mr.from_dict({"text": ["12", "n/a"], "price": [9.99, -1.5]})

@@ -15,7 +15,7 @@ from mrcore.errors import UsageError
 
 @explains_calls()
 def from_epoch(column: str | Expr, time_unit: str = "s") -> Expr:
-    """Converts numbers that count ``s``, ``ms``, ``us`` or ``ns`` since 1970 to timestamps, and ``d`` to dates.
+    """Converts Unix times in ``s``, ``ms``, ``us`` or ``ns`` to timestamps, or days since 1970 (``d``) to dates.
 
     Example:
         >>> rows = mr.from_dict({"ms": [0, 1772445600000]})

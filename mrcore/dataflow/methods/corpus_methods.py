@@ -60,12 +60,16 @@ class CorpusMethods:
     ) -> Self:
         """Removes each document that equals or resembles a kept one, and preserves the order of the others.
 
-        Equal texts are found by their XXH3-128, which is not a cryptographic hash. With ``normalize`` and ``near``, the
-        text is split by the ``unicode`` tokenizer and lowercased. In scripts without spaces (Han, Kana, Thai, Lao,
-        Khmer, Myanmar, the Tai scripts, Javanese, Balinese, Yi and some rarer ones), each character is a word. Digits
-        and accents are significant. Texts without words are compared exactly, and a text shorter than ``ngram`` is one
-        shingle. Each bucket of a MinHash band holds only its first 64 kept documents, which bounds the work on template
-        pages.
+        Exact duplicates are found by comparing the texts' XXH3-128 hashes. This is not a cryptographic hash.
+
+        With ``normalize`` or ``near``, each text is split into words by the ``unicode`` tokenizer, and lowercased.
+        Digits and accents are significant, and texts without any words are compared exactly. In scripts without spaces
+        (Han, Kana, Thai, Lao, Khmer, Myanmar, the Tai scripts, Javanese, Balinese, Yi and some rarer ones), each
+        character is a word.
+
+        With ``near``, documents are compared by their shingles, which are sequences of ``ngram`` words. A shorter text
+        is a single shingle. MinHash puts likely duplicates into the same bucket. A document is compared only with the
+        first 64 kept documents in each bucket, which limits the work when many pages share a template.
 
         Args:
             field: the column with the text, such as ``page.body``. For exact duplicates it may also hold integers; an
@@ -73,19 +77,23 @@ class CorpusMethods:
             of: the unit to de-duplicate: ``documents``, ``paragraphs`` or ``lines``. Duplicate paragraphs and lines are
                 removed from their texts. Paragraphs are separated by blank lines, which are kept. A document that
                 becomes empty is removed.
-            near: the Jaccard similarity of word shingles at or above which documents are duplicates. With None, only
-                equal texts are duplicates.
+            near: also remove near-duplicates: documents whose word n-grams have at least this Jaccard similarity, such
+                as 0.8. With None, only equal texts are duplicates.
             normalize: compare words, ignoring case, punctuation and spacing, as ``near`` does.
             keep: which duplicate to keep: ``first``, ``longest``, ``max:COLUMN`` or ``min:COLUMN``. ``longest`` counts
-                characters. Numbers rank before strings, null and NaN rank last, and ties are broken by position.
+                characters. When a column decides, numbers are preferred to strings, and null and NaN come last. In a
+                tie, the earlier document is kept.
             within: compare only documents with the same value in this column.
-            against: reference documents, which rank first and count as kept, but are not in the result.
+            against: reference documents, such as a corpus that you already have. Their duplicates are removed from this
+                dataset. The reference documents themselves are not in the result.
             against_field: the text column of the reference documents, by default ``field``. Several columns are used as
                 in :meth:`decontaminate`.
-            ngram, bands, rows, seed: the MinHash parameters; by default 5, 14, 8 and 0 for ``near=0.8``. For another
-                similarity, the default is the largest number of rows with which 112 hashes find 90% of the pairs at
-                that similarity.
-            clusters: ``checked``, the default; or ``components``, which keeps one document of each connected component.
+            ngram, bands, rows, seed: the MinHash parameters: words per shingle, number of bands, hashes per band, and
+                random seed. For ``near=0.8``, the defaults are 5, 14, 8 and 0. For another threshold, mrcore divides
+                112 hashes into bands, with the largest ``rows`` that still finds 90% of the pairs at that threshold.
+            clusters: how near-duplicates are chosen. ``checked``, the default, removes a document only after checking
+                its similarity to a kept one. ``components`` links all documents that share a MinHash band, without
+                checking, and keeps one document from each connected group.
             unicode_form: compare texts in ``NFC``, ``NFD``, ``NFKC`` or ``NFKD``. The output texts are unchanged.
 
         Example:
@@ -119,10 +127,10 @@ class CorpusMethods:
 
         Args:
             rules: the preset ``gopher``, ``c4`` or ``fineweb``, or several. ``c4`` and ``fineweb`` also remove lines.
-            limits: a new limit, or ``"off"``, for each rule that you name.
+            limits: overrides for individual rules, by rule name. Each is a new limit, or ``"off"`` to disable the rule.
             stop_words: the word list for the ``stop_words`` rule, or that rule's limit.
-            words: how text is split into words: ``blanks``; or ``punctuation``, where each punctuation mark is a word.
-                The default comes from the preset.
+            words: how text is split into words: ``blanks`` splits at white space, and ``punctuation`` also makes each
+                punctuation mark a word. The default comes from the preset.
 
         Example:
             The document ``p5`` has a single word, and ``p3`` has fewer than 61.
@@ -158,20 +166,24 @@ class CorpusMethods:
     ) -> Self:
         """Removes the documents that share ``n`` consecutive words with a test example, ignoring case and punctuation.
 
-        The index takes 48 bytes for each word of the examples. If it exceeds a quarter of a task's memory, the corpus
-        is searched in several passes.
+        mrcore builds an index of the test examples, which takes 48 bytes per word. If the index exceeds a quarter of a
+        task's memory, the corpus is searched in several passes.
+
+        In scripts without spaces, words are estimated from characters. One word equals 1.6 Han characters, 1.7 Yi
+        characters or Tibetan syllables, 3.3 Kana, 6 Myanmar characters, or 5 characters of Thai, Lao, Khmer and others.
+        A test example that ends in such a script needs the equivalent of only 6 words to be checked, instead of 8.
 
         Args:
             against: the test examples. An example with fewer than ``n`` words must match in full, and one with fewer
-                than 8 words is not checked. In scripts without spaces, one word equals 1.6 Han characters, 1.7 Yi
-                characters or Tibetan syllables, 3.3 Kana, 5 characters of Thai, Lao, Khmer and others, or 6 of Myanmar.
-                An example that ends in such a script is checked if it has the equivalent of at least 6 words.
-            against_field: the text column of the examples, by default ``field``. With several columns, each column is
-                an example, and so is every subset of them, joined by spaces in the given order. With more than 8
-                columns, only adjacent ones are joined. Missing columns are left out. A column may hold numbers, lists
-                or chat messages, whose items are joined and are not examples on their own.
+                than 8 words is not checked.
+            against_field: the text column of the examples, by default ``field``, or several columns.
+                - With several columns, such as a question and its answer, each column is checked as an example. So is
+                  every combination of columns, joined by spaces in the given order. With more than 8 columns, only
+                  adjacent ones are combined. Missing columns are left out.
+                - A column may also hold numbers, lists or chat messages. The items of a list or chat are joined into
+                  one text, and are not checked separately.
             ignore_common: ignore n-grams that occur in more than this many documents. It costs another pass, and is off
-                by default, because a widely copied test is common too.
+                by default, because it would also ignore a test example that has been widely copied.
 
         Example:
             The document ``p2`` contains a question of the quiz.
@@ -199,19 +211,21 @@ class CorpusMethods:
     ) -> Self:
         """Labels each document with a fastText model, such as one for languages, and removes the unwanted ones.
 
-        Labels match fastText's except for near ties, and probabilities agree within 0.0001. Line ends count as spaces,
-        and as in fastText, the word ``</s>`` ends a text. A text in which the model recognizes nothing has the label
-        None.
+        The probabilities are within 0.0001 of the fastText library's, so the label can differ only if two labels are
+        nearly tied.
+
+        Line ends count as spaces, and as in fastText, the word ``</s>`` ends a text. A text in which the model
+        recognizes nothing has the label None.
 
         Args:
             model: a ``.bin`` or ``.ftz`` file; or ``OWNER/NAME`` or ``OWNER/NAME/FILE`` on the Hugging Face Hub, where
                 ``NAME@REVISION`` pins a revision. It may be any supervised model, with any loss. The workers of a
-                machine share one memory-mapped copy, and a cluster gets it from the driver.
+                machine share one memory-mapped copy, and your program sends the model to a cluster's workers.
             keep: the labels to keep, without ``__label__``.
             min: the minimum probability of the label.
             label: use the probability of this label instead of the most likely label.
-            column: add the label under this name, and its probability as ``NAME_score``. If the step has no criterion
-                for removing documents, the default is ``label``.
+            column: add the label under this name, and its probability as ``NAME_score``. If you give no condition for
+                removing documents, such as ``keep`` or ``min``, the column is added by default, as ``label``.
 
         Example:
             This needs fastText's language model ``lid.176.ftz`` in the current directory.
@@ -243,24 +257,31 @@ class CorpusMethods:
     ) -> Self:
         """Scores documents with any Python model, and removes those outside the limits.
 
-        Scores may also be bools, and may come in a list, an array or a tensor. In Parquet, numbers become floats and
-        dicts become structs, in which lists of numbers stay lists and other nested values become JSON text. The driver
-        does not instantiate the model class, unless it runs the tasks itself. An exception in the model fails the job,
-        and the error names the batch. :meth:`write_like` may follow, as after the other corpus steps.
+        The model may return its scores in a list, an array or a tensor, and a score may also be a bool. An exception in
+        the model fails the job, with an error that names the batch of texts.
+
+        A model class is instantiated only in the processes that run tasks, so your own process normally does not load
+        the model.
+
+        You can write the scored documents with :meth:`write_like`. In Parquet output, numeric scores become floats, and
+        dicts become structs. Within a struct, lists of numbers stay lists, and other nested values become JSON text.
 
         Args:
             model: a function, or a class that each worker instantiates once. It is called with a list of texts, and
                 returns a number, a dict or None for each text. It must be deterministic. If it has the return
                 annotation ``list[float]``, the new column has that type for later steps.
-            args: the arguments of the class, or the function's extra arguments after the texts. Files that they name
-                are part of the job's identity.
-            column: add the score under this name. Without ``min`` and ``max``, the default is ``score``.
+            args: the arguments of the class, or the function's extra arguments after the texts. If an argument names a
+                file, a change to that file counts as a change to the job when you resume it.
+            column: add the score under this name. If you give neither ``min`` nor ``max``, the column is added by
+                default, as ``score``.
             min, max: the limits for a numeric score, or for the ``score`` entry of a dict. A score of None is outside
                 the limits.
-            batch_size: the maximum number of texts per call. A batch also ends at each MiB of input or each row group,
-                so the batches, and any effect of padding on floats, do not depend on the workers.
+            batch_size: the maximum number of texts per call. A batch also ends after each MiB of input or each row
+                group. The batches are the same for any number of workers, so scores that vary slightly with a batch's
+                padding are reproducible.
             memory: the memory that the model needs in each worker, which is reserved from the budget.
-            version: change it when the model changes in a way that its code and ``args`` do not show.
+            version: your own version label for the model. Change it when the model changes but its code and ``args`` do
+                not, so that a resumed job does not reuse old scores.
 
         Example:
             >>> crawl = mr.read_jsonl("crawl/")
@@ -286,19 +307,23 @@ class CorpusMethods:
     ) -> Self:
         """Replaces each text with the result of a Python function, and removes the document if the result is None.
 
-        Unlike :meth:`map`, it is a corpus step: the rest of each record is copied, and the reports and the map of
-        token shards name the input's files and rows. The function sees each document once, unless an earlier step has
-        removed it. An exception in it fails the job, and names the document. Later steps must use the same ``field``.
+        Unlike :meth:`map`, this method copies the rest of each record, and keeps track of where each document came
+        from. Removal reports and token shards can therefore still refer to the input's files and rows. Later corpus
+        steps, such as :meth:`dedup`, must use the same ``field``.
+
+        The function is called once for each document that no earlier step has removed. An exception in the function
+        fails the job, with an error that names the document.
 
         Args:
             function: a function that takes one ``str``, such as ``ftfy.fix_text``; or a class that each worker
                 instantiates once and then calls. It must be deterministic. For a line of a text file, it must not
                 return a line feed.
-            args: the arguments of the class, or the function's extra arguments after the text and the columns. Files
-                that they name are part of the job's identity.
+            args: the arguments of the class, or the function's extra arguments after the text and the columns. If an
+                argument names a file, a change to that file counts as a change to the job when you resume it.
             columns: columns whose values are passed after the text, as JSON values. A missing column gives None.
             memory: the memory that the function needs in each worker, which is reserved from the budget.
-            version: change it when the function changes in a way that its code and ``args`` do not show.
+            version: your own version label for the function. Change it when the function's behaviour changes but its
+                code and ``args`` do not, so that a resumed job does not reuse old results.
 
         Example:
             >>> def sentences(text):
@@ -320,13 +345,16 @@ class CorpusMethods:
     ) -> Self:
         """Removes the documents whose URL, host or parent domain is on a blocklist.
 
-        A domain matches that host and all its subdomains, ignoring case, and also in Punycode. A URL must match in
-        full, ignoring scheme, user, port, ``www.``, fragment and trailing slash. A document without a URL is kept.
-        Files may be compressed or have comments, and hosts files work. The list takes 8 bytes per entry, shared by the
-        workers.
+        A listed domain blocks that host and all its subdomains, in any letter case and also when written in Punycode. A
+        listed URL must match in full, ignoring scheme, user, port, ``www.``, fragment and trailing slash. A document
+        without a URL is kept.
+
+        A blocklist file may be compressed, contain comments, or have the format of a hosts file. The list takes 8 bytes
+        of memory per entry, and the workers share it.
 
         Args:
-            domains, urls: a file with an entry in each line; or a list of entries, in which ``Path`` objects are files.
+            domains, urls: the blocklists. Pass the path of a file with one entry per line, or a list. In a list, a
+                string is an entry, and a ``Path`` object is a file of entries.
 
         Example:
             The file ``blocked.txt`` lists ``site4.example``.
@@ -358,8 +386,9 @@ class CorpusMethods:
     def shuffle(self, seed: int = 0) -> Self:
         """Puts rows or lines in a random order, which depends only on the seed and their positions in the input.
 
-        The order is the same for any number of part files, which have the compression of the first compressed input.
-        Lines are not parsed, so they may hold any bytes. Parquet and Arrow files must have one schema.
+        The order is the same for any number of output files. The output is compressed in the same format as the first
+        compressed input file. Lines are not parsed, so they may hold any bytes. Parquet and Arrow files must all have
+        the same schema.
 
         Example:
             >>> crawl = mr.read_jsonl("crawl/")
@@ -384,7 +413,8 @@ class CorpusMethods:
         Args:
             by: return a row for each value of this column.
             tokens: also count tokens, as :meth:`mrcore.Expr.tokens` does.
-            special_as_text: count text that spells a special token as text, as :meth:`write_tokens` does.
+            special_as_text: if a document contains the spelling of a special token, such as ``<|endoftext|>``, tokenize
+                it as ordinary text, as :meth:`write_tokens` does.
 
         Example:
             >>> crawl = mr.read_jsonl("crawl/")
@@ -429,33 +459,49 @@ class CorpusMethods:
     ) -> JobResult:
         """Copies the kept records unchanged. Each input file gives an output file of the same name and compression.
 
-        ``_removed.jsonl`` lists each removal with its reason, and ``_report.json`` has the totals. The dataset must
-        come from JSON lines, text, Parquet, Arrow, :func:`read_warc` or :func:`read_documents`, through :meth:`where`,
-        :meth:`sample` and corpus steps. Other arguments are those of :meth:`write_tsv`.
+        ``_removed.jsonl`` lists each removal with its reason, and ``_report.json`` has the totals.
 
-        JSON lines keep their bytes, and keys other than the text are checked only for structure. A missing LF is added,
-        blank lines and a byte order mark are dropped, and UTF-16 and JSON arrays become UTF-8 lines. Parquet and Arrow
-        keep their schema and codec, except that INT96 becomes microseconds and INTERVAL plain bytes; they need the
-        extra ``arrow``.
+        The input must be JSON lines, text, Parquet or Arrow files, or come from :func:`read_warc` or
+        :func:`read_documents`. The only steps allowed before this call are :meth:`where`, :meth:`sample` and corpus
+        steps such as :meth:`dedup` and :meth:`quality`. Arguments not listed here are the same as for
+        :meth:`write_tsv`.
 
-        A file is written even if it is empty, in zstd if mrcore cannot write its codec. Its name is its path below the
-        named directory or the fixed part of a pattern, else its base name; names that collide are refused. A shuffle or
-        a single output file loses the columns of Hive partitions.
+        JSON lines are copied byte for byte, and fields other than the text are checked only for their structure.
+        However, a missing final LF is added, and blank lines and a byte order mark are dropped. UTF-16 files and JSON
+        arrays are converted to JSON lines in UTF-8.
+
+        Parquet and Arrow files keep their schema and codec, and need the ``arrow`` extra. The exceptions are INT96
+        timestamps, which become microsecond timestamps, and INTERVAL values, which become plain bytes.
+
+        An output file is written even if all of its records were removed. If mrcore cannot write the input's
+        compression format, it uses zstd.
+
+        Each output file keeps its path relative to the input directory, or to the part of a glob pattern before the
+        wildcards. A file that you name directly keeps its base name. It is an error if two outputs would get the same
+        name.
+
+        Columns that come from Hive partition directories, such as ``lang=en/``, are lost if you shuffle the records or
+        write a single file.
 
         Args:
-            mark: remove nothing, and add the verdict as a last column of this name.
+            mark: keep all documents, and add a last column with this name that shows which ones would have been
+                removed.
             by: report the totals for each value of this column.
             reducers: the number of files after :meth:`shuffle`.
-            report: a directory or a URL for the reports, instead of ``path``. It is committed with the records.
-                ``overwrite`` and ``resume`` apply to both places, and ``_skipped.jsonl`` is written to both.
+            report: a directory or a URL for the reports, instead of ``path``. The reports are committed together with
+                the output. ``overwrite`` and ``resume`` apply to both places, and ``_skipped.jsonl`` is written to
+                both.
             partition_by: write the files into a directory for each value of this column, such as ``lang=en/``. JSON
                 lines keep the column; in Parquet and Arrow it appears only in the directory name. It cannot be combined
                 with a shuffle or ``mark``.
-            html: add ``_report.html``, which shows what each step removed, with examples. It groups by source (``by``,
-                else the column ``source``, else the first directory or the file's name) and by language (the label of
-                the first :meth:`classify`, else the column ``language`` or ``lang``). It costs a pass that applies the
-                rules again and tokenizes removed documents, but runs no model. The page has no scripts, and masks its
-                examples if the chain has :meth:`mask`.
+            html: add ``_report.html``, which shows what each step removed, with examples. The page has no scripts, and
+                its examples are masked if the job includes :meth:`mask`.
+                - The report groups documents by source. It uses the first of these that exists: the ``by`` column, a
+                  column named ``source``, or the top directory or name of the file.
+                - The report also groups documents by language, using the label from the first :meth:`classify`, or else
+                  a column named ``language`` or ``lang``.
+                - The report costs an extra pass, which applies the rules again and tokenizes the removed documents, but
+                  runs no model.
             tokenizer: makes the HTML report count tokens instead of bytes; see :meth:`write_tokens`.
 
         Example:
@@ -509,12 +555,13 @@ class CorpusMethods:
     ) -> JobResult:
         """Tokenizes the kept documents, and writes shards for a trainer, each with a map back to its documents.
 
-        Text that spells a special token stays text. The reports and other arguments are those of :meth:`write_like`.
+        If a document contains the spelling of a special token, such as ``<|endoftext|>``, it is tokenized as ordinary
+        text. The reports and the other arguments are the same as for :meth:`write_like`.
 
         Args:
             path: a directory; or one file of ids, such as ``train.bin`` for nanoGPT.
-            tokenizer: a ``tokenizer.json``, its directory, or a model on the Hugging Face Hub. After a mix, the default
-                is the mix's tokenizer.
+            tokenizer: a ``tokenizer.json``, its directory, or a model on the Hugging Face Hub. After
+                :func:`mrcore.mix`, the default is the tokenizer that you passed there.
             to: the shard format: ``megatron``, the default for a directory; ``nanotron``; or ``npy`` for OLMo.
             seed: shuffle the documents, as :meth:`shuffle` does. By default they keep their order.
             eos: the token or id to put after each document, or False for none. The default comes from
@@ -588,11 +635,13 @@ class CorpusMethods:
     ) -> dict[str, Any]:
         """Times the job that writes this dataset, as ``mrcore bench`` does, and returns the content of ``bench.json``.
 
-        The job is :meth:`write_like` after a corpus step, and otherwise :meth:`run`.
+        If the dataset has a corpus step such as :meth:`dedup`, the timed job is :meth:`write_like`. Otherwise it is
+        :meth:`run`.
 
         Args:
             path: the directory for ``bench.json`` and ``bench.html``.
-            workers, memory, cache: one value or several; every combination runs ``repeat`` times.
+            workers, memory, cache: the worker counts, memory budgets and page cache states (``warm`` or ``cold``) to
+                measure. Each takes one value or several, and every combination runs ``repeat`` times.
             peers: shell commands to time as well, by name.
             baseline: an earlier ``bench.json`` to compare with.
 

@@ -119,12 +119,15 @@ class Grouped(Generic[DatasetT]):
         """Returns one row per group: the key columns, then one column for each aggregate.
 
         Aggregate objects such as ``mr.sum("v")`` follow SQL instead of Polars: all of them ignore nulls, and the sum of
-        no values is null. A sum or mean of floats is the float nearest to the exact result. Both aggregate objects and
-        expressions read the original column, even if a computed key has the same name.
+        no values is null. A sum or mean of floats is the float nearest to the exact result.
+
+        If a computed group key has the same name as an input column, aggregates of that name read the input column, not
+        the key.
 
         Args:
             aggregates: expressions with aggregates, or lists of them.
-            results: such expressions, or aggregates such as ``mr.sum("v")``, by the name of their output column.
+            results: aggregates as keyword arguments that name their output columns, such as ``total=mr.sum("v")`` or
+                ``total=mr.col("v").sum()``.
 
         Raises:
             UsageError: an argument is not a column aggregate, or a column does not exist or has the wrong type.
@@ -208,16 +211,20 @@ class Grouped(Generic[DatasetT]):
     ) -> Dataset[Any]:
         """Runs a function with state and event-time timers on the rows of each key, in the order of their times.
 
-        The results depend only on the input, and a batch job gives the same results. A stream calls the function once
-        the watermark has passed a row, so results are delayed by ``disorder``. A row behind the watermark of its own
-        file is late: it is counted, and goes to :meth:`late`. State that does not fit in memory spills to disk.
+        A stream holds each row until the watermark has passed the row's time, so results are delayed by the
+        ``disorder`` of ``with_time()``. A row that arrives behind its own file's watermark is not processed: it is
+        counted as late, and :meth:`late` returns it.
+
+        The results depend only on the input, and are the same in a batch job. State that does not fit in memory spills
+        to disk.
 
         Args:
             function: an instance of a subclass of :class:`mrcore.KeyedProcess`.
-            schema: the columns of the dicts that it yields, as for :func:`mrcore.read_csv`. A missing key is null.
-                None: it may yield any objects, as :meth:`mrcore.Dataset.flat_map` does.
+            schema: the columns of the dicts that the function yields, as for :func:`mrcore.read_csv`. A missing key is
+                null. With None, the function may yield any objects, as :meth:`mrcore.Dataset.flat_map` does.
             ttl: a key's state expires after this much event time without a row for the key.
-            name: the name of the operator in a stream's status. An upgrade finds the operator's state by this name.
+            name: the name of the operator in a stream's status. When you change the program, mrcore finds the
+                operator's saved state by this name.
 
         Raises:
             UsageError: the rows have no event time (see :meth:`mrcore.Dataset.with_time`), or unknown columns.
@@ -271,7 +278,7 @@ class Grouped(Generic[DatasetT]):
         return self.agg(**{name: Count()})
 
     def count(self) -> Dataset[dict[str, Any]]:
-        """The same as ``len("count")``.
+        """Returns the number of rows of each group, in a column named ``count``.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -426,13 +433,14 @@ class Grouped(Generic[DatasetT]):
     def top(self, count: int, *columns: str, descending: bool | Sequence[bool] = True) -> Dataset[dict[str, Any]]:
         """Returns the top-N rows of each group, largest first. Groups are sorted by key.
 
-        Ties keep their input order, so ``top(1, "time")`` gives the first of the latest rows. Null is less than all
-        values, and NaN is the largest number. The ``count`` rows of one group must fit in memory.
+        Ties keep their input order, so if several rows share the latest time, ``top(1, "time")`` returns the first of
+        them. Null is less than all values, and NaN is the largest number. The ``count`` rows of one group must fit in
+        memory.
 
         Args:
             count: the number of rows per group.
             columns: the sort key, most significant first.
-            descending: False for the smallest values first; or one value for each column.
+            descending: pass False to keep the smallest values instead, or a list with one bool for each column.
 
         Raises:
             UsageError: a column does not exist, or has values of several types.

@@ -123,29 +123,40 @@ class KafkaMethods:
         """Writes each element as a message to an existing Kafka topic. It needs the ``kafka`` extra.
 
         A stream writes each row exactly once, in transactions, for consumers with ``isolation.level=read_committed``.
-        It waits for as long as the brokers are unavailable. A batch job sends its result from the driver once the
-        result is complete, and may duplicate messages after an outage.
+        It waits for as long as the brokers are unavailable. The stream commits one transaction per epoch (micro-batch),
+        or one per 100,000 rows of a larger epoch.
 
-        Each update of a result is a message; replaced sessions get no tombstones. A stream commits one transaction per
-        epoch, or per 100,000 rows of a larger epoch. A row counts as bad for ``skip_bad`` if its message is too large,
-        has no key in a compacted topic, has an invalid timestamp or invalid headers, or if ``encode`` fails on it.
+        A batch job sends its result from your program's process once the result is complete, and may duplicate messages
+        after an outage.
+
+        When a stream updates an earlier result, it sends the update as another message. It sends no tombstone for a
+        session window that a larger session has replaced.
+
+        A row is refused if its message is too large, has no key in a compacted topic, or has an invalid timestamp or
+        invalid headers, or if ``encode`` fails on it. A refused row fails the job, unless ``skip_bad`` allows skipping
+        it.
 
         Args:
             brokers: ``host:port``, or several of these in a list or with commas.
-            key: the column whose text is the message's key: a string without quotes, binary as it is, and anything else
-                as in JSON. Null gives no key. Several columns give a JSON object. A key selects the same partition as
-                with Java's producer, and the messages of a key keep their order.
-            delete: a bool column, which is not written, or a bool expression. Where it is true, the message is a
-                tombstone: its key without a value. Null is false. It needs ``key``.
-            headers: a column with all headers, as ``read_kafka(headers=True)`` gives it; a list of columns, each of
-                which is a header; or a dict from header names to columns or expressions. With a list or a dict, values
-                are encoded like a key, and null gives no header. Columns that are named here are left out of the value,
-                unless they are in ``key``.
+            key: the column to use as the message key. A string is sent without quotes, binary data unchanged, and any
+                other value as JSON. If the value is null, the message has no key. Several columns are sent as a JSON
+                object. A key selects the same partition as with Java's producer, and the messages of a key keep their
+                order.
+            delete: marks the rows to send as tombstones: messages with a key and no value. Pass a bool expression, or
+                the name of a bool column, which is then not written. Null counts as false. It requires ``key``.
+            headers: the message headers. Columns that you name here are left out of the message's value, unless they
+                are also in ``key``.
+                - Pass a list of columns to send each as a header, or a dict from header names to columns or
+                  expressions. Values are encoded as for ``key``, and a null omits the header.
+                - Pass one column name if that column holds all headers, as ``read_kafka(headers=True)`` produces it.
             timestamp: a column or an expression with the message's time: a timestamp, a date, or an int of milliseconds
-                since 1970. The column stays in the value. By default, and for null, it is the time of sending.
-            format: the format of the value. ``jsonl``, the default: a JSON value, as :meth:`write_jsonl` writes a line.
-                ``csv``: a row without a header. ``text``: a line of text; for rows, the only column, or the only column
-                that is not in ``key``. That column is encoded like a key, so null gives a tombstone.
+                since 1970. The column is also written in the message's value. By default, and for null, it is the time
+                of sending.
+            format: the format of the message's value.
+                - ``jsonl``, the default, sends a JSON value, like a line of :meth:`write_jsonl`.
+                - ``csv`` sends one row without a header.
+                - ``text`` sends a line of text. Rows must have only one column, or only one that is not in ``key``.
+                  That column is encoded as for ``key``, and a null gives a tombstone.
             encode: instead of ``format``, a function from an element to bytes, a str, or None for a tombstone. It may
                 be called more than once for an element.
             config: settings of librdkafka, such as ``security.protocol``, ``sasl.password`` or ``compression.type``.
@@ -157,11 +168,12 @@ class KafkaMethods:
             split, executor, workers, memory, run, stream: as for :meth:`write_csv`.
 
         Raises:
-            UsageError: an argument is invalid; the topic does not exist, or was deleted and created again; or it has
-                rows that the stream's state does not account for.
+            UsageError: an argument is invalid; the topic does not exist, or was deleted and created again; or the topic
+                has output that the stream's state has no record of.
             AuthenticationError: the cluster refuses the login or the access.
-            Unavailable: no broker answers at the first start, after a stop, or for a minute in a batch job.
-            MrcoreError: a row is refused, and ``skip_bad`` does not allow that.
+            Unavailable: no broker answers when a stream first starts, or while it is being stopped. A batch job raises
+                this after a minute without an answer.
+            MrcoreError: a row cannot be sent, and ``skip_bad`` does not allow skipping it.
 
         Example:
             This needs a Kafka broker with the topic ``counts``, and runs until it is interrupted.

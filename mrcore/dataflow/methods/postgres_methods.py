@@ -93,29 +93,35 @@ class PostgresMethods:
     ) -> JobResult | Sink | StreamResult:
         """Appends the rows to a PostgreSQL table, or upserts them by a key, exactly once. Needs the extra ``postgres``.
 
-        A stream commits one transaction per epoch, and a batch job commits a single transaction. Each transaction also
-        stores a cursor in the table ``mrcore_cursors``, which is created in the same schema. A stream waits out an
-        outage, and a batch job waits for a minute. The table is checked before any input is read: columns are matched
-        by name, and the table's other columns get their defaults. Each epoch uses the table's current definition. A row
-        that the server rejects counts as bad for ``skip_bad``. Timestamps are in UTC.
+        A stream commits one transaction per epoch (micro-batch), and a batch job commits a single transaction. To avoid
+        writing rows twice, each transaction also records the progress in the table ``mrcore_cursors``, which mrcore
+        creates in the same schema.
+
+        The target table is checked before any input is read. Columns are matched by name, and the table's other columns
+        get their defaults. Timestamps are in UTC. If you alter the table while a stream runs, the next transaction uses
+        the new definition.
+
+        If the server is unreachable, a stream waits indefinitely, and a batch job waits for a minute. A row that the
+        server rejects fails the job, unless ``skip_bad`` allows skipping it.
 
         Args:
             dsn: a libpq connection string, as a URL or as ``key=value`` pairs. ``PGPASSWORD``, ``~/.pgpass`` and
                 libpq's other defaults apply. A stream may resume with another host, user, password or ``sslmode``.
             table: ``"table"``, ``"schema.table"`` or ``("schema", "table")``. Names are quoted, so case matters.
-            key: the columns of a unique index. The last row of each key then replaces the existing row, and sessions
-                that have merged are deleted. Required for results that are updated: ``changes()``, ``early=``,
-                ``grace=``.
-            delete: the name of a bool column, which is then not written, or a bool expression. A row for which it is
-                true deletes its ``key``, in order with the upserts, and its other columns are ignored. Null is false.
+            key: the columns of a unique index, on which rows are upserted: the last row for each key replaces the
+                existing row. When session windows merge, the rows of the old sessions are deleted. A key is required if
+                the stream updates its results, as with ``changes()``, ``early=`` or ``grace=``.
+            delete: marks rows that delete their ``key`` from the table. Pass a bool expression, or the name of a bool
+                column, which is then not written. Null counts as false. Deletes and upserts are applied in row order,
+                and a deleting row's other columns are ignored.
             create: create the table if it is missing, with a unique index on ``key``.
             invalid_text: PostgreSQL cannot store NUL characters or invalid UTF-8 as text. With ``fail`` their row is
                 refused, and with ``replace`` they become U+FFFD.
             split, executor, workers, memory, run, stream: as for :meth:`write_csv`.
 
         Raises:
-            UsageError: the table does not match the rows, the server rejects a row, or the stored cursor does not match
-                the state.
+            UsageError: the table does not match the rows, the server rejects a row, or the progress recorded in
+                ``mrcore_cursors`` does not match the stream's state.
             AuthenticationError: the server refuses the login.
             Unavailable: the server cannot be reached.
 

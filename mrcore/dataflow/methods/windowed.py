@@ -204,7 +204,7 @@ class WindowGroups(Grouped[Any]):
     def late(self) -> Dataset[Any]:
         """Returns the rows that arrive too late for the windows of their key; see :meth:`Windowed.late`.
 
-        For sessions, they are found in Python, which holds all rows of a key in memory.
+        With session windows, the late rows are found by Python code that holds all of a key's rows in memory.
 
         Example:
             >>> events = mr.from_dict({"second": [100, 300, 10], "user": ["ann", "ann", "bob"]})

@@ -48,11 +48,11 @@ def cast_elements(lists: Operand, kind: Any) -> Expr:
 
 
 class ListMethods(Namespace):
-    """``col("tags").list``: the methods of lists. They give null for a null.
+    """``col("tags").list``: the methods of lists. They return null if the list is null.
 
     An index or a length is an int, an expression, or the name of a column. Negative indices count from the end.
 
-    ``sort``, ``reverse`` and ``unique`` take 16 bytes for each element.
+    ``sort``, ``reverse`` and ``unique`` take 16 bytes of memory for each element.
 
     Example:
         >>> rows = mr.from_dict({"x": [[3, 1, 2], [5]]})
@@ -133,7 +133,9 @@ class ListMethods(Namespace):
         return self.get(-1, null_on_oob=True)
 
     def contains(self, item: Any, *, nulls_equal: bool = True) -> Expr:
-        """Whether an element equals a value or an expression. Without ``nulls_equal``, a null item gives null.
+        """Whether the list contains a value, which may be an expression.
+
+        If ``nulls_equal`` is false, searching for null gives null.
 
         Example:
             >>> rows = mr.from_dict({"tags": [["red", "new"], ["blue"]]})
@@ -146,7 +148,7 @@ class ListMethods(Namespace):
         return self._list_call("contains", item, bool(nulls_equal))
 
     def join(self, separator: str | Expr, *, ignore_nulls: bool = True) -> Expr:
-        """The strings with a separator between them. Without ``ignore_nulls``, a null among them gives null.
+        """Joins the list's strings with a separator. If ``ignore_nulls`` is false, a null element gives null.
 
         Example:
             >>> rows = mr.from_dict({"tags": [["red", "new"], ["blue"]]})

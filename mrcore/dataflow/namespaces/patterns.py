@@ -138,7 +138,9 @@ class PatternMethods(Namespace):
         return self._call("regex.extract_all", checked_pattern("extract_all", pattern))
 
     def extract_groups(self, pattern: str) -> Expr:
-        r"""An object with the groups of the first match, by name or number. For columns, use :meth:`extract`.
+        r"""An object that holds the groups of the first match, keyed by group name or number.
+
+        To get one group as a column, use :meth:`extract`.
 
         Example:
             >>> rows = mr.from_dict({"email": ["ann@example.com"]})

@@ -169,7 +169,7 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
         return self._call("str.contains_any", msgspec.json.encode(texts).decode(), bool(ascii_case_insensitive))
 
     def strip_chars(self, characters: str | None = None) -> Expr:
-        """The string without these characters at both ends; by default, without the white space of Unicode.
+        """Removes the given characters from both ends of the string; by default, Unicode white space.
 
         Example:
             >>> rows = mr.from_dict({"text": [" [draft] "]})
@@ -182,7 +182,7 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
         return self._strip("strip_chars", characters)
 
     def strip_chars_start(self, characters: str | None = None) -> Expr:
-        """The string without these characters, or without white space, at its start.
+        """Removes the given characters from the start of the string; by default, white space.
 
         Example:
             >>> rows = mr.from_dict({"number": ["00120"]})
@@ -192,7 +192,7 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
         return self._strip("strip_chars_start", characters)
 
     def strip_chars_end(self, characters: str | None = None) -> Expr:
-        """The string without these characters, or without white space, at its end.
+        """Removes the given characters from the end of the string; by default, white space.
 
         Example:
             >>> rows = mr.from_dict({"url": ["example.com/docs//"]})
@@ -228,7 +228,9 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
         return self._call("str.strip_suffix", suffix)
 
     def slice(self, offset: int | str | Expr, length: int | str | Expr | None = None) -> Expr:
-        """At most ``length`` characters from ``offset`` on, or all of them. A negative offset counts from the end.
+        """The substring of up to ``length`` characters that starts at ``offset``.
+
+        Without ``length``, it extends to the end of the string. A negative offset counts from the end.
 
         Example:
             >>> rows = mr.from_dict({"code": ["DE-2026-17"]})
@@ -323,8 +325,8 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
 
         Args:
             base: from 2 to 36.
-            dtype: any type of ints; it does not change the result.
-            strict: fail on other text, and on a number that does not fit; otherwise these become null.
+            dtype: any integer type. It is accepted for compatibility with Polars, and does not change the result.
+            strict: fail on text that is not an integer, and on a number that does not fit; otherwise these become null.
 
         Example:
             >>> rows = mr.from_dict({"hex": ["ff", "-10", "oops"]})

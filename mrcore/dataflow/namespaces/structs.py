@@ -28,7 +28,7 @@ class StructMethods(Namespace):
     __slots__ = ()
 
     def field(self, name: str) -> Expr:
-        """The field with this name, which is also the name of the result. It is null for a null.
+        """The value of a field, in a column named after that field. It is null if the struct is null.
 
         Example:
             >>> mr.read_jsonl("events.jsonl").select(mr.col("user").struct.field("name"), "amount").take(2)

@@ -229,7 +229,7 @@ class TimeMethods(Namespace):
         return self._call("dt.microsecond")
 
     def nanosecond(self) -> Expr:
-        """The nanoseconds since the last whole second. They are a multiple of 1,000, as times have microseconds.
+        """The nanoseconds since the last whole second: a multiple of 1,000, as times have microsecond precision.
 
         Example:
             >>> rows = mr.from_dict({"ts": ["2026-03-02T10:15:30.250"]})
@@ -256,7 +256,8 @@ class TimeMethods(Namespace):
         """Rounds the time down to the start of its period. Periods count from 1970, and weeks begin on Monday.
 
         Args:
-            every: such as ``"15m"``, ``"1h"``, ``"1d"``, ``"1w"``, ``"1mo"``, ``"1q"`` or ``"1y"``.
+            every: the length of a period, such as ``"15m"``, ``"1h"``, ``"1d"``, ``"1w"``, ``"1mo"``, ``"1q"`` or
+                ``"1y"``.
 
         Example:
             >>> rows = mr.from_dict({"ts": ["2026-03-04T10:25:00"]})
@@ -280,10 +281,13 @@ class TimeMethods(Namespace):
         return self._call("dt.round", _rounding_period(every))
 
     def offset_by(self, by: str | datetime.timedelta) -> Expr:
-        """Adds a duration, such as ``"90m"`` or ``"-1mo"``. A day that the new month lacks becomes its last day.
+        """Adds a duration, such as ``"90m"`` or ``"-1mo"``.
 
-        In a time zone, months, weeks and days keep the time of day. Hours and shorter units, which are added last, have
-        a fixed length, and so has a ``timedelta``: ``"1d"`` and ``"24h"`` differ when the clocks change.
+        If the resulting month is too short, the result is its last day: March 31 plus ``"1mo"`` is April 30.
+
+        For a timestamp with a time zone, adding months, weeks or days keeps the local time of day. Hours, shorter units
+        and a ``timedelta`` have a fixed length, so ``"1d"`` and ``"24h"`` differ when the clocks change. In a mixed
+        duration, the fixed-length units are added last.
 
         Example:
             >>> rows = mr.from_dict({"day": ["2026-01-15", "2026-01-31"]})
@@ -371,7 +375,7 @@ class TimeMethods(Namespace):
         """The whole days in a duration: a difference of two dates or timestamps, or a ``timedelta``.
 
         Args:
-            fractional: gives a float with the fraction.
+            fractional: return a float that includes the fraction of a day.
 
         Example:
             >>> rows = mr.from_dict({"start": ["2026-03-02T06:00:00"], "end": ["2026-03-03T18:00:00"]})
@@ -503,12 +507,13 @@ class ParsingMethods(Namespace):
 
         Args:
             format: a format such as ``"%d/%b/%Y:%H:%M:%S %z"`` or ``"%F %T%.f"``; or ``"DMY"`` or ``"MDY"`` for the
-                order of day and month. None: common formats, with the order inferred from the column's first values.
+                order of day and month. By default, common formats are recognized, and that order is inferred from the
+                column's first values.
             time_unit: ``ms`` truncates to milliseconds. Timestamps have at most microsecond precision.
             time_zone: the zone of the local times in the text; see :meth:`TimeMethods.replace_time_zone`.
             strict: if true, text that does not parse fails the job; otherwise it becomes null.
-            exact: must be true.
-            cache: has no effect.
+            exact: accepted for compatibility with Polars, and must be true.
+            cache: accepted for compatibility with Polars, and has no effect.
             ambiguous: as for :meth:`TimeMethods.replace_time_zone`.
 
         Example:
@@ -559,7 +564,7 @@ class ParsingMethods(Namespace):
         """Parses dates as :meth:`to_date` does, or timestamps as :meth:`to_datetime` does.
 
         Args:
-            dtype: ``"date"`` or ``"timestamp"``, or such a type of :mod:`datetime` or of Polars.
+            dtype: ``"date"`` or ``"timestamp"``, or the corresponding type from :mod:`datetime` or Polars.
 
         Example:
             >>> rows = mr.from_dict({"text": ["03/02/2026"]})

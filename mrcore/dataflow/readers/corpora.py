@@ -21,24 +21,29 @@ def read_warc(
 ) -> Dataset[dict[str, Any]]:
     """Reads the documents of WET and WARC files as rows of ``id``, ``url``, ``date`` and ``text``.
 
-    The text of a web page is its main content, for which WARC files need the extra ``html``. A page that cannot be
-    used, such as an error page or a PDF, is removed, and :meth:`Dataset.write_like` lists it with its reason. A page
-    that the crawler has cut off is kept. Its charset is that of its byte order mark, its HTTP header or its ``meta``
-    tag; else UTF-8, or a guess. Stray bytes become U+FFFD. The segments of a record are joined within a file.
+    The ``text`` of a web page is its main content. Extracting it from WARC files needs the ``html`` extra.
 
-    Only a record whose WARC header or length is wrong is malformed. With the executor's ``skip_bad``, reading continues
-    at the next record.
+    Unusable pages, such as error pages and PDFs, are removed, and :meth:`Dataset.write_like` lists each with the
+    reason. A page that the crawler truncated is kept. A record that was split into segments is reassembled if the
+    segments are in the same file.
 
-    One worker reads each file, and a chain keeps the uncompressed documents among its temporary files.
-    :meth:`Dataset.write_like` writes ``NAME.warc.gz`` as ``NAME.jsonl.gz``.
+    A page's charset is taken from its byte order mark, its HTTP header or its ``meta`` tag. A page without any of these
+    is read as UTF-8, or its charset is guessed. Invalid bytes become U+FFFD.
+
+    A record counts as malformed only if its WARC header or its length is wrong. If the executor's ``skip_bad`` allows
+    skipping it, reading continues at the next record.
+
+    Each file is read by a single worker. A job that chains corpus steps, such as ``quality()`` and ``dedup()``, stores
+    the uncompressed documents in temporary files. :meth:`Dataset.write_like` writes ``NAME.warc.gz`` as
+    ``NAME.jsonl.gz``.
 
     Args:
-        html: ``text`` is the decoded HTML of each page, for :meth:`Dataset.rewrite` with an extractor of your choice.
-            The records of WET files have no HTML, and are removed.
+        html: put each page's decoded HTML in ``text``, so that you can run your own extractor with
+            :meth:`Dataset.rewrite`. The records of WET files have no HTML, and are removed.
         headers: the headers to add as columns of the same names, with None where a header is absent. Names that begin
             with ``WARC-`` refer to the WARC record, and other names to the HTTP response. Case is ignored, and repeated
             headers are joined by commas.
-        all_files: as for :func:`read_text`.
+        all_files: also read bookkeeping files such as ``.git`` and ``*.crc``; see :func:`read_text`.
 
     Example:
         >>> mr.read_warc("wet/").select("url", mr.col("text").str.head(20)).head(2).show()
@@ -56,13 +61,14 @@ def read_warc(
 def read_documents(paths: Path | Iterable[Path], *, all_files: bool = False) -> Dataset[dict[str, Any]]:
     """Reads each file as one row of ``id`` and ``text``. The id is its path relative to the given directory.
 
-    A file that is not UTF-8, or is larger than 128 MiB, counts as a bad record for the executor's ``skip_bad``.
+    A file that is not UTF-8, or is larger than 128 MiB, fails the job, unless the executor's ``skip_bad`` allows
+    skipping it.
 
-    Only hidden files are left out. :meth:`Dataset.write_like` writes the documents as JSON lines, in parts of about 32
-    MiB.
+    All files in a directory are read, except hidden ones. :meth:`Dataset.write_like` writes the documents as JSON
+    lines, in files of about 32 MiB.
 
     Args:
-        all_files: as for :func:`read_text`.
+        all_files: also read bookkeeping files such as ``.git`` and ``*.crc``; see :func:`read_text`.
 
     Example:
         >>> mr.read_documents("corpus/").select("id", mr.col("text").str.head(15)).show()
@@ -88,16 +94,17 @@ def mix(
     seed: int = 0,
     field: str | Sequence[str] = "text",
 ) -> Dataset[Any]:
-    """Takes a share of a token budget from each source, and shuffles the documents.
+    """Mixes documents from several sources by weight, up to a total number of tokens, and shuffles them.
 
-    A source is repeated for whole epochs, and a seeded sample fills the rest of its share, to within one document.
-    For shards, the budget includes the start and end tokens.
+    Each source gets a share of the token budget. The whole source is repeated as many times as fits in its share, and a
+    seeded random sample fills the rest, to within one document. When you write token shards, each document's start and
+    end tokens count toward the budget.
 
     Args:
         sources: paths or datasets, all in one format; or a dict that maps them to their weights.
         weights: one weight for each source. Only their ratios matter.
         tokens: the token budget, such as ``500M`` or ``10B``.
-        tokenizer: as for :meth:`Dataset.write_tokens`. You may pass it there instead.
+        tokenizer: the tokenizer that counts the tokens. You may pass it to :meth:`Dataset.write_tokens` instead.
         max_epochs: the maximum number of passes over a source. A source that would need more is an error.
 
     Example:

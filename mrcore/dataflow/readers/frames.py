@@ -38,18 +38,19 @@ _REMEDIES = {
 def from_arrow(data: Any) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of Arrow data. It needs the ``arrow`` extra.
 
-    This call reads all rows, batch by batch, into a file in ``$TMPDIR``. The file is removed with the last dataset
-    derived from this one. Types are those of :func:`mrcore.read_ipc`.
+    This call reads all rows, batch by batch, into a file in ``$TMPDIR``. The file is removed once this dataset and all
+    datasets derived from it are garbage-collected. Column types are the same as with :func:`mrcore.read_ipc`.
 
-    Categoricals and enums become their values, and sort as such. Times with a zone are in UTC. Mixed Python objects,
-    pandas periods and 128-bit ints are an error that names the column.
+    Categorical and enum columns are replaced by their values, and sort by value. Timestamps with a time zone are
+    converted to UTC. A column of mixed Python objects, pandas periods or 128-bit ints raises an error that names the
+    column.
 
     Args:
         data: a ``pyarrow.Table``, ``RecordBatch`` or ``RecordBatchReader``, a list of batches, or any object with
             ``__arrow_c_stream__``, such as a DuckDB relation.
 
     Raises:
-        UsageError: ``data`` is none of these, two columns have the same name, or pyarrow is missing.
+        UsageError: ``data`` is not Arrow data, two columns have the same name, or pyarrow is missing.
         DiskFullError: there is not enough space for the temporary file.
 
     Example:
@@ -80,7 +81,8 @@ def from_pandas(data: Any, *, nan_to_null: bool = True, include_index: bool | No
 
     Args:
         nan_to_null: treat NaN in NumPy columns as null, as pandas does.
-        include_index: make the index the first columns. None: leave it out, with a note if it has a name.
+        include_index: add the data frame's index as the first columns. With None, the index is left out, and a note is
+            printed if it has a name.
 
     Raises:
         UsageError: the values of a column have no common type, or as for :func:`from_arrow`.
@@ -123,7 +125,8 @@ def from_dict(data: Mapping[str, Any]) -> Dataset[dict[str, Any]]:
 def from_dicts(data: Iterable[Mapping[str, Any]]) -> Dataset[dict[str, Any]]:
     """Returns a dataset of rows, which are dicts. A key that a row lacks is null; see :func:`from_arrow`.
 
-    Unlike the elements of :func:`mrcore.from_items`, these rows have known columns, so jobs on them are native.
+    Unlike the elements of :func:`mrcore.from_items`, these rows have known columns, so jobs on them can run in native
+    code.
 
     Raises:
         UsageError: a row is not a dict, or the values of a column have no common type.

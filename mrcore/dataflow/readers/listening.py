@@ -39,21 +39,28 @@ def listen(
     While the stream runs, it appends incoming data to files in a directory, the *spool*. A line that has reached the
     spool is processed exactly once, despite stops and crashes. One stream at a time can use a spool.
 
-    A sender connects and writes lines. If its first line is ``mrcore-resume NAME``, the stream replies with the number
-    of its lines in the spool, so that it can resume after a disconnect: see docs/reference/formats/spool.md. A
-    malformed line is skipped, as is an unterminated last line of a connection. The ``counters`` of the stream's result
-    count both.
+    A sender connects and writes lines. To resume after a disconnect, a sender starts with the line
+    ``mrcore-resume NAME``, and the stream replies with the number of lines that it has stored from that sender. See
+    docs/reference/formats/spool.md for the protocol.
 
-    All senders form one partition, so ``disorder`` must cover the skew between them. Senders also block while the disk
-    is full.
+    Malformed lines are skipped, and so is a connection's last line if it has no line end. Both are counted in the
+    ``counters`` of the stream's result.
+
+    The lines of all senders are merged into one input with one watermark. Set ``disorder`` in ``with_time()`` to cover
+    how far one sender's event times can lag behind another's.
+
+    Senders are blocked while the disk is full, or while the unread data exceeds ``backlog``.
 
     Args:
-        address: ``tcp:127.0.0.1:7000``, ``unix:events.sock``, or ``-`` for standard input, at whose end the stream is
-            drained. With port 0, the system chooses one, which is printed to standard error.
-        spool: the spool directory. Data that the stream no longer needs is deleted.
-        keep: instead of ``spool``, a directory that retains everything, for jobs to read with ``read_*``. They see a
-            part when it is complete: at 64 MiB, after an hour, or when the stream stops.
-        format: ``jsonl``; ``csv``, whose senders send no header, and where each line is a row; or ``text``.
+        address: where to listen: ``tcp:127.0.0.1:7000``, ``unix:events.sock``, or ``-`` for standard input. With port
+            0, the system chooses a port, which is printed to standard error. When standard input ends, the stream
+            closes all windows and ends permanently.
+        spool: the directory in which received lines are buffered. Data that the stream no longer needs is deleted.
+        keep: a directory to use instead of ``spool``, which keeps all received lines so that other jobs can read them
+            with ``read_*``. Each file becomes visible to those jobs when it reaches 64 MiB, after an hour, or when the
+            stream stops.
+        format: the format of the lines: ``jsonl``, ``csv`` or ``text``. With ``csv``, each line is one row, and senders
+            send no header.
         schema: the columns of ``jsonl`` and ``csv``, as for :func:`mrcore.read_csv`.
         anyone: also accept connections from other machines or users. By default, TCP is limited to this machine, and a
             Unix socket to this user.

@@ -46,69 +46,92 @@ def read_kafka(
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the messages of a Kafka topic: one row for each. It needs the extra ``kafka``.
 
-    Only committed messages are read. A stream keeps its offsets in its own state, and finds new partitions within
-    seconds. If messages expire before they are read, or the topic is created again, it fails, unless it has
-    ``on_gap="skip"``. It waits out an outage, during which no partition becomes idle.
+    Only committed messages are read. A stream keeps its offsets in its own state directory, and finds new partitions
+    within seconds. During a broker outage, the stream waits, and does not treat the silent partitions as idle.
 
-    A batch job reads the offsets that exist at its start, and keeps them for ``resume=True``. It opens a connection for
-    each split, so tiny splits are slow. Its byte counts are estimates, it writes nested JSON to Parquet as text, and
-    PBFT clusters refuse it. Topic IDs are compared each second, so a topic that is created again and refilled faster
-    may give some rows before the error.
+    A stream fails if messages expire before it reads them, or if the topic is deleted and recreated. Pass
+    ``on_gap="skip"`` to continue instead.
 
-    Avro's primitives, enum, fixed, date and unions with null become the matching types. Timestamps are truncated to
-    microseconds. A decimal of more than 18 digits, a uuid and a time of day become ``string``. Records, arrays, maps,
-    durations and other unions become ``json``, in which a record's fields keep their types by path, as in
-    ``after.price``. An unknown schema ID, a value that no longer fits its column, nesting beyond 64 records and an
-    array of type null make a message malformed. Redirects of the registry are errors. Schema IDs in headers and the
-    registry's rules need ``decode``.
+    A batch job reads the messages that exist when it starts, and reads the same range if you resume it with
+    ``resume=True``. Batch jobs have these limits:
+
+    - Each map task opens its own connection, so a very small ``split`` is slow.
+    - The byte counts that the job reports are estimates.
+    - Nested JSON values are written to Parquet as text.
+    - Clusters that use PBFT (Byzantine fault tolerance) refuse jobs that read Kafka.
+
+    mrcore detects a recreated topic by checking the topic's ID once a second. If a topic is recreated and refilled
+    between two checks, some of the new messages may be read before the error is raised.
+
+    Avro types become column types as follows:
+
+    - Primitives, enum, fixed, date and unions with null become the matching column types.
+    - Timestamps are truncated to microseconds.
+    - Decimals of more than 18 digits, UUIDs and times of day become ``string``.
+    - Records, arrays, maps, durations and other unions become ``json``. A record's field keeps its own type when you
+      name it by its path, as in ``after.price``.
+
+    An Avro message is malformed if its schema ID is unknown, a value does not fit its column's type, records are nested
+    more than 64 deep, or it has an array of type null.
+
+    An HTTP redirect from the schema registry is an error. If your messages carry their schema IDs in headers, or depend
+    on the registry's rules, decode them with your own ``decode`` function.
 
     Args:
         brokers: ``host:port``, or a list of these.
         topic: the name of a topic, or a list of topics with the same columns.
-        format: ``jsonl``, a JSON object; ``csv``, one row without a header; ``text``, for one column ``value``; or
-            ``avro``, in Confluent's wire format.
+        format: the format of each message: ``jsonl`` for a JSON object, ``csv`` for one row without a header, ``text``
+            for a single column named ``value``, or ``avro`` for Avro in Confluent's wire format.
         schema: the columns, as for :func:`mrcore.read_csv`; CSV needs it. By default they are inferred from about
             2,000 messages, and a stream keeps them in its state.
         types: types by column, overriding inference, as for :func:`mrcore.read_jsonl`.
         follow: read without end, as a stream. By default a job reads the messages that are there when it starts.
-        start: where a job or a new stream begins: ``earliest``, ``latest``, or at a time, which is UTC unless it has a
-            zone. A stream that resumes ignores it, and reads partitions that were added later from their beginning.
-            ``latest`` is the last stable offset, before any open transaction; ``high_watermark`` starts after the
-            messages of open transactions.
+        start: where a batch job or a new stream begins reading. A resumed stream ignores this argument, and reads any
+            partitions that were added later from their beginning.
+            - ``earliest`` starts at the oldest message.
+            - ``latest`` starts at the last stable offset, which is before any open transaction.
+            - ``high_watermark`` starts at the very end, after the messages of open transactions.
+            - A time starts at the messages from that time on. It is in UTC unless it has a zone.
         partitions: the numbers of the partitions to read; by default all. Several streams can divide a topic this way.
         metadata: add the columns ``key``, ``timestamp``, ``partition`` and ``offset``, and ``topic`` if there are
-            several topics. A string is a prefix for these names. The key is text, unless ``types`` makes it ``binary``.
-            These columns hide message fields of the same names, which must not be columns themselves.
-        decode: a function that converts the bytes of a message to a dict, for other formats such as Protobuf. If it
-            raises, the message is malformed, except that :class:`mrcore.Unavailable` and connection errors are retried.
+            several topics. Pass a string instead of True to add it as a prefix to these names. The key is text, unless
+            ``types`` makes it ``binary``. A message field with one of these names is hidden by the metadata column, and
+            must not be in the schema.
+        decode: a function that converts the bytes of a message to a dict, for other formats such as Protobuf. If the
+            function raises an exception, the message counts as malformed. After :class:`mrcore.Unavailable` or a
+            connection error, the call is retried instead.
         delimiter: the field delimiter for CSV.
-        group: a consumer group under which a stream commits its offsets at each checkpoint, only for lag monitors.
+        group: a consumer group under which a stream commits its offsets at each checkpoint, so that monitoring tools
+            can show its lag. The stream does not resume from these offsets.
         config: settings of librdkafka, such as ``security.protocol`` and ``sasl.password``. They override those in
             the file that the variable ``MRCORE_KAFKA_CONFIG`` names, and are never stored.
         registry: the URL of the schema registry for Avro, or a dict with ``url`` and any of ``basic.auth.user.info``,
             ``bearer.auth.token``, ``ssl.ca.location``, ``ssl.certificate.location``, ``ssl.key.location`` and
-            ``ssl.key.password``. The ``MRCORE_KAFKA_CONFIG`` file may also set these, with the prefix
-            ``schema.registry.``. They then apply only to the file's ``schema.registry.url``, which is the default
-            registry. The reader waits out an outage of the registry.
-        headers: the names of headers to add as columns, or a dict from column names to header names. Each column has
-            the header's last value or null, as text unless ``types`` overrides that. The name ``*`` gives all headers
-            as JSON text, such as ``[{"key":"a","value":"text"},{"key":"b","base64":"/w=="}]``, which
-            ``write_kafka(headers=)`` writes unchanged. True means ``{"headers": "*"}``.
+            ``ssl.key.password``. You can also put these settings in the ``MRCORE_KAFKA_CONFIG`` file, with the prefix
+            ``schema.registry.``. The file's ``schema.registry.url`` is then the default registry, and the file's
+            settings apply only to that URL. The reader waits out an outage of the registry.
+        headers: the names of headers to add as columns, or a dict from column names to header names. A column holds the
+            header's last value, or null if the message lacks the header. Values are text unless ``types`` says
+            otherwise. The name ``*`` gives all headers as JSON text, such as
+            ``[{"key":"a","value":"text"},{"key":"b","base64":"/w=="}]``, which ``write_kafka(headers=)`` writes
+            unchanged. True means ``{"headers": "*"}``.
         tombstones: the name of a bool column to add. A message without a value then becomes a row with true in that
             column, and null in the value's columns. By default such a message is skipped and counted.
-        key_schema: columns to read from each message's key, such as ``"id int"``. They replace the value's columns of
-            the same names. A message is malformed if its key is missing or lacks one of them.
-        key_format: ``json``, an object or the value of the only column; ``text``, that value without quotes; or
-            ``avro``. The default is ``avro`` for Avro messages, and ``json`` for all others.
+        key_schema: columns to read from each message's key, such as ``"id int"``. They replace any columns of the same
+            names from the message's value. A message is malformed if its key is missing or lacks one of these columns.
+        key_format: the format of message keys, for ``key_schema``. With ``json``, a key is a JSON object, or a single
+            JSON value if there is only one key column. With ``text``, a key is that single value without quotes.
+            ``avro`` is the default for Avro messages, and ``json`` for all others.
         reader_schema: the Avro schema against which messages are resolved: a dict, JSON or a path. By default, the
-            newest schema of ``TOPIC-value`` and those of sampled messages give the columns, defaults and aliases. A
-            stream keeps them until it is upgraded. With ``"writer"``, a field that a message lacks is null.
+            columns, default values and aliases come from the newest schema of the registry subject ``TOPIC-value``,
+            together with the schemas of sampled messages. A stream keeps using these until you restart it with
+            ``upgrade=True``. With ``reader_schema="writer"``, a field that a message lacks is null.
 
     Raises:
         UsageError: an argument is invalid, or confluent-kafka or fastavro is missing.
         InputError: the topic does not exist.
         AuthenticationError: the broker or the registry refuses the login.
-        Unavailable: no broker answers within ten seconds, or the registry does not.
+        Unavailable: no broker answers within ten seconds, or the schema registry does not answer.
 
     Example:
         This needs a Kafka broker with the topic ``clicks``. The stream runs until it is interrupted.
@@ -202,9 +225,11 @@ def read_source(
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the messages of your own :class:`mrcore.StreamSource`: one row for each.
 
-    The other arguments are those of :func:`mrcore.read_kafka`. ``metadata`` adds the source's ``metadata_columns``.
-    For Avro, the source's ``name`` takes the place of the topic in the subject ``TOPIC-value``.
-    ``key_schema`` needs the metadata column ``key``.
+    The other arguments work as in :func:`mrcore.read_kafka`, with these differences:
+
+    - ``metadata`` adds the columns that the source lists in ``metadata_columns``.
+    - For Avro, the schema registry subject is ``NAME-value``, where ``NAME`` is the source's ``name``.
+    - ``key_schema`` requires the source to have a metadata column named ``key``.
 
     :class:`mrcore.StreamSource` has an example.
 

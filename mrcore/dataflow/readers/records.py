@@ -70,11 +70,13 @@ def read_whole_files(
 ) -> Dataset[Any]:
     """Returns a dataset with a ``(path, content)`` pair for each file, in the order of :func:`read_text`.
 
-    Each path starts as it was given in ``paths``. A file larger than 128 MiB counts as a bad record for the executor's
-    ``skip_bad``. For rows, and for the corpus steps, use :func:`read_documents`.
+    Each path begins with what you passed in ``paths``, so relative paths stay relative. A file larger than 128 MiB
+    fails the job, unless the executor's ``skip_bad`` allows skipping it.
+
+    To get rows instead of pairs, as corpus methods such as ``dedup()`` require, use :func:`read_documents`.
 
     Args:
-        encoding: any encoding that Python supports. None: the contents are bytes.
+        encoding: any encoding that Python supports. With None, the contents are bytes.
         paths, errors, all_files: as for :func:`read_text`.
         compression: ``"auto"`` decompresses files, and ``"none"`` reads all bytes as they are.
 

@@ -113,32 +113,36 @@ def read_text(
 ) -> Dataset[Any]:
     r"""Returns a dataset of the lines of text files, without their LF. Nothing is opened before a result is asked for.
 
-    A UTF-8 byte order mark is part of the first word, unless the tokenizer is ``ascii`` or ``unicode``, or the encoding
-    ``utf-8-sig``.
+    A UTF-8 byte order mark at the start of a file is kept, so ``words()`` includes it in the first word. To avoid that,
+    pass ``encoding="utf-8-sig"``, or use the ``ascii`` or ``unicode`` tokenizer.
 
     Args:
         paths: a file, a directory with its subdirectories, a glob pattern, ``-`` for standard input, or a list of
             these.
         encoding: the encoding of the text. With it, lines, words and n-grams are str; without it, they are bytes, which
-            need not be valid UTF-8. With an encoding, invalid text is an error, unless native code writes it straight
-            to files.
+            need not be valid UTF-8. Text that is invalid in the encoding is an error, except that text which native
+            code writes straight to output files is not checked.
         errors: how to handle bytes that are invalid in the encoding, as for ``bytes.decode``: ``"strict"`` fails the
             job, ``"replace"`` reads U+FFFD, and ``"ignore"`` drops them. The last two imply UTF-8 if no encoding is
-            given. With them, each line must fit in memory, and ``sort()`` runs in Python; counts and indexes stay
-            native and parallel.
-        compression: ``"auto"`` decompresses files, reads text with a byte order mark of UTF-16 or UTF-32 as
-            UTF-8, and refuses formats such as Parquet and PDF; ``"none"`` reads all bytes as they are.
-        follow: follow growing files and new ones: ``words().count().changes()`` emits the updates.
-        all_files: in directories and patterns, also read bookkeeping such as ``.git``, ``_temporary`` and ``*.crc``.
-        delimiter: ends a record in place of LF, such as ``"\n\n"`` for paragraphs or ``"\0"``; up to 1,024 bytes.
-            The records of a file are those of ``split(delimiter)``, without an empty last one. Steps on them run in
-            Python, one task reads each compressed file, and ``follow`` is refused.
-        crlf: each LF of a delimiter also matches CR LF, unless the delimiter has a CR. Line ends inside a record stay
-            as they are. False: only the exact bytes end a record.
+            given. They also require each line to fit in memory, and make ``sort()`` run in Python. Counting and
+            indexing still run in native code, in parallel.
+        compression: ``"auto"`` decompresses compressed files, and refuses binary formats such as Parquet and PDF. It
+            also converts UTF-16 and UTF-32 text to UTF-8, if the text has a byte order mark. ``"none"`` reads all bytes
+            as they are.
+        follow: keep reading as files grow and new files appear, which makes the dataset a stream. For example,
+            ``words().count().changes()`` then emits updated word counts.
+        all_files: in directories and patterns, also read bookkeeping files such as ``.git``, ``_temporary`` and
+            ``*.crc``.
+        delimiter: the string that ends a record, instead of LF: for example, ``"\n\n"`` for paragraphs, or ``"\0"``.
+            It may have up to 1,024 bytes. A file is divided as by Python's ``split(delimiter)``, except that an
+            empty last record is dropped. With a delimiter, later steps run in Python, each compressed file is read
+            by a single task, and ``follow`` is not allowed.
+        crlf: let each LF in ``delimiter`` also match CR LF, unless the delimiter itself contains a CR. Line ends inside
+            a record are not changed. If False, only the exact bytes of the delimiter end a record.
 
     Raises:
-        UsageError: a path or ``compression`` is invalid, or the encoding is unknown or does not end lines with the byte
-            0A.
+        UsageError: a path or ``compression`` is invalid, or the encoding is unknown or does not end lines with the
+            single byte 0x0A (LF).
 
     Example:
         >>> mr.read_text("visits.txt").take(2)
@@ -205,59 +209,79 @@ def read_csv(
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of CSV files: dicts keyed by column name.
 
-    It immediately samples the first MiB of each file to infer the dialect and the schema. Options that are None are
-    detected, and a line on standard error reports what differs from plain CSV. A column is ``int`` if all sampled
-    values are ints, ``float`` if all are numbers, and otherwise ``string``. If a later value has another type, the job
-    prints a note and restarts with types inferred from all rows; the dataset's own :attr:`~Dataset.schema` does not
-    change. The job fails instead if it reads a pipe, or may already have delivered a row or passed one to a function.
+    This call immediately reads a sample, the first MiB of each of the first 64 files, to infer the column types. It
+    also detects format options that you leave as None, such as the delimiter, and reports on standard error how the
+    files differ from plain CSV.
 
-    These arguments of Polars work too: ``separator``, ``quote_char``, ``comment_prefix``, ``skip_rows``,
-    ``null_values``, ``decimal_comma``, ``has_header``, ``new_columns``, ``schema_overrides``, ``infer_schema``,
-    ``try_parse_dates``, ``encoding="utf8-lossy"``, ``columns``, ``n_rows``, ``row_index_name`` and
-    ``row_index_offset``. With ``has_header=False`` the columns are ``column_0``, ``column_1`` and so on.
-    ``try_parse_dates`` applies to columns whose first values are dates in digits. ``schema`` matches columns by name,
-    where Polars goes by position. Arguments that only tune Polars, such as ``low_memory``, have no effect.
+    A column is ``int`` if all its sampled values are ints, ``float`` if all are numbers, and otherwise ``string``.
+
+    If a job meets a value that does not fit its column's inferred type, it prints a note and restarts with types
+    inferred from all rows. The dataset's own :attr:`~Dataset.schema` does not change. The job fails instead of
+    restarting if it reads a pipe, or if a row may already have reached the output or one of your functions.
+
+    These arguments of Polars' ``read_csv`` are accepted too: ``separator``, ``quote_char``, ``comment_prefix``,
+    ``skip_rows``, ``null_values``, ``decimal_comma``, ``has_header``, ``new_columns``, ``schema_overrides``,
+    ``infer_schema``, ``try_parse_dates``, ``encoding="utf8-lossy"``, ``columns``, ``n_rows``, ``row_index_name`` and
+    ``row_index_offset``.
+
+    When you port a call from Polars:
+
+    - With ``has_header=False``, the columns are named ``column_0``, ``column_1`` and so on.
+    - ``try_parse_dates`` applies to columns whose first values are dates written in digits, such as ``2026-01-31``.
+    - ``schema`` matches columns by name, whereas Polars matches them by position.
+    - Arguments that only tune Polars, such as ``low_memory``, have no effect.
 
     Args:
         paths: a file, a directory with its subdirectories, a glob pattern, or a list. An open file, such as an
             ``io.StringIO``, is copied to ``$TMPDIR``.
-        header: whether the first line holds the column names; or the names, for files without a header. With None, the
-            first line is data if it has a number or a time in every column of numbers or times. The columns are then
-            named ``c1``, ``c2``, ...
-        delimiter: a single ASCII character. A comma, a semicolon, TAB, ``|``, ``^`` and Ctrl-A are detected.
-        quote: a single ASCII character, by default ``"``; empty if quotes have no meaning.
+        header: whether the first line holds the column names. For files without a header, you can pass a list of names.
+            With None, mrcore guesses: it treats the first line as data if that line has a number or a time in every
+            column where the other lines do. The columns are then named ``c1``, ``c2`` and so on.
+        delimiter: the field delimiter, a single ASCII character. By default, mrcore detects a comma, a semicolon, TAB,
+            ``|``, ``^`` or Ctrl-A.
+        quote: the quote character, a single ASCII character; by default ``"``. Pass ``""`` to treat quotes as ordinary
+            text.
         nulls: strings that mean null when unquoted, such as ``NA``. An empty field is always null.
         types: types by column, overriding inference: ``int``, ``float``, ``string``, ``bool``, ``date``,
             ``timestamp``, ``binary``, or ``decimal(2)`` for numbers with two places.
-        schema: all columns with their types, which disables inference: a dict of types, such
-            as ``{"id": int}``; a file that ``mrcore schema`` has printed; or text, such as ``"id int, amount float"``.
-            Rows have only these columns.
+        schema: all columns with their types, which disables inference. Rows then have only these columns. Pass a dict
+            such as ``{"id": int}``, a string such as ``"id int, amount float"``, or a file with the output of
+            ``mrcore schema``.
         encoding: the encoding of the files, such as ``cp1252`` or ``utf-16``. One process transcodes each file.
-        errors: as for :func:`read_text`, but not with ``follow``.
+        errors: how to handle bytes that are invalid in the encoding; see :func:`read_text`. It cannot be combined with
+            ``follow``.
         fill: pad rows that have too few fields with nulls, instead of failing.
         skip_lines: the number of lines to skip at the start of each file, before the header.
-        escape: the character that escapes a quote in a quoted field, such as a backslash; empty: quotes are doubled.
-        comment: lines that begin with this character are skipped; empty: no comments.
-        lazy_quotes: a quote that does not start a well-formed quoted field is text, as in ``5" disk``.
+        escape: the character that escapes a quote in a quoted field, such as a backslash. With ``""``, a quote is
+            escaped by doubling it.
+        comment: lines that begin with this character are skipped. With ``""``, no line is a comment.
+        lazy_quotes: treat a stray quote as ordinary text, as in ``5" disk``. Well-formed quoted fields are still
+            parsed.
         skip_spaces: ignore spaces after a delimiter.
-        decimal: the decimal separator of all columns, ``.`` or ``,``. Detection decides it for each column.
-        thousands: the thousands separator; empty: none.
+        decimal: the decimal separator of all columns, ``.`` or ``,``. By default, it is detected separately for each
+            column.
+        thousands: the thousands separator, or ``""`` if numbers have none.
         drop_empty_rows: drop rows with only delimiters. Otherwise they are read as nulls, and a note counts them.
-        detect: False: unspecified options follow RFC 4180, with TAB as the delimiter of files called ``.tsv``.
-        compression: as for :func:`read_text`.
-        follow: follow growing files and new ones. The dataset is then an unbounded stream: it needs a ``window()`` and
-            a sink with ``state=``.
+        detect: whether to detect the format options that you leave unset. If False, they follow RFC 4180, except that
+            ``.tsv`` files are delimited by TAB.
+        compression: whether to decompress files: ``"auto"`` or ``"none"``; see :func:`read_text`.
+        follow: keep reading as files grow and new files appear. The dataset is then an unbounded stream: it needs a
+            ``window()`` and a sink with ``state=``.
         all_files: in directories and patterns, also read READMEs, and names that begin with ``.`` or ``_``.
-        hive_partitioning: which ``name=value`` directories become columns. None: the ones below a given directory or in
-            a pattern; True: all in the paths; False: none.
-        infer_schema_length: None: infer the types from all rows, which reads the files once more and copies a pipe to
-            ``$TMPDIR``. 0: all columns are strings. Any other number, and None with ``follow``, samples the first MiB.
+        hive_partitioning: which ``name=value`` directories, such as ``year=2026/``, become columns. With None, these
+            are the directories below a directory that you pass, or in a glob pattern. True uses all such directories in
+            the paths, and False uses none.
+        infer_schema_length: how much input is read to infer the column types.
+            - None reads all rows. This costs an extra pass over the files, and a pipe is copied to ``$TMPDIR``. With
+              ``follow``, only the usual sample is read.
+            - 0 turns inference off, so all columns are strings.
+            - Any other number reads the usual sample: the first MiB of each of the first 64 files.
         union_by_name: allow files with different columns. Rows have the columns of all files, with null where a file
             lacks a column. It cannot be combined with ``follow``.
 
     Raises:
         UsageError: an argument is invalid.
-        InputError: a file cannot be read, is empty, or has different columns.
+        InputError: a file cannot be read, is empty, or has different columns from the other files.
 
     Example:
         >>> mr.read_csv("sales.csv", types={"amount": "decimal(2)"}).head(2).show()
@@ -330,36 +354,52 @@ def read_jsonl(
 
     A file holds one object per line, an array of objects, or multi-line objects. Empty lines are skipped.
 
-    It immediately samples the first MiB of each file to infer the schema. Ints and floats together are floats, and
-    a key with values of several types is of type ``json``. A key that a line lacks is None in its row. A key that is
-    first seen after the first MiB is only in the rows that have it. If a job needs such a key as a column, or reads a
-    later value of another type, it starts again with the schema of all rows, as for :func:`read_csv`.
+    This call immediately reads a sample, the first MiB of each of the first 64 files, to infer the schema. A key with
+    both ints and floats has the type ``float``, and a key with any other mix of types has the type ``json``. If an
+    object lacks a key of the schema, its row has None for that key.
 
-    Values inside objects are columns for :meth:`Dataset.group_by`, which names them by their path: ``user.name``.
+    A key that does not occur in the sample appears only in the rows that have it. If a job needs such a key as a
+    column, it restarts with a schema inferred from all rows, as with :func:`read_csv`. The job also restarts if it
+    reads a value that does not fit the inferred type.
 
-    Only the keys that a job reads are fully validated. In them, duplicates, lone surrogates, invalid UTF-8, numbers
-    such as ``1e400`` and nesting deeper than 200 are errors; inside a value that is read as a whole, the last duplicate
-    wins. In other keys, only brackets, quotes and the spelling of numbers and literals are checked. In a stream whose
-    rows pass through Python before a window, put ``select`` before ``with_time`` to read fewer keys.
+    To use a value inside a nested object as a column, for example in :meth:`Dataset.group_by`, name it by its path,
+    such as ``user.name``.
 
-    If the sample has over 20,000 distinct keys, or over 1,000 of which the average row has under 1%, the keys are
-    treated as data, and only keys in at least 1% of the rows become columns. ``distinct()`` keeps keys outside the
-    schema and puts their rows last; a ``schema`` saves it a pass.
+    A job fully validates only the JSON keys that it reads:
 
-    As a key, a ``json`` column is compared in Python: ``0``, ``false`` and ``"0"`` differ, ``1`` equals ``1.0``, and
-    booleans sort first, then numbers, then strings. If the column is used as numbers, markers such as ``"NA"`` become
-    null, with a note, and other values are errors.
+    - In keys that the job reads, the following are errors: duplicate keys, lone surrogates, invalid UTF-8, out-of-range
+      numbers such as ``1e400``, and more than 200 levels of nesting. However, if the job reads a nested object as a
+      whole, the last of any duplicate keys inside that object wins.
+    - In keys that the job does not read, only brackets, quotes and the spelling of numbers and literals are checked.
+
+    If a stream passes its rows through Python before a window, put ``select`` before ``with_time``, so that the stream
+    reads fewer keys.
+
+    Some files use keys as data, with a key for each user ID, for example. In such files, only the keys that occur in at
+    least 1% of the rows become columns. mrcore applies this rule if the sample has over 20,000 distinct keys, or if it
+    has over 1,000 and the average row contains under 1% of them.
+
+    ``distinct()`` preserves keys that are not in the schema, and puts the rows that have such keys last. Passing
+    ``schema`` saves ``distinct()`` one pass over the input.
+
+    When a column of type ``json`` is a grouping or sort key, its values are compared in Python. ``0``, ``false`` and
+    ``"0"`` are all different, while ``1`` equals ``1.0``. Booleans sort first, then numbers, then strings.
+
+    When a column of type ``json`` is used as numbers, as in a sum, missing-value markers such as ``"NA"`` become null,
+    and a note is printed. Any other non-numeric value is an error.
 
     Args:
         paths: a file, a directory with its subdirectories, a glob pattern, or a list.
         types: types by column, overriding inference, as for :func:`read_csv`. Dates and timestamps are
             strings in JSON, and bytes are base64. A column of type ``string`` takes each value as it is written; one of
             type ``json`` takes values of any type.
-        schema: as for :func:`read_csv`. ``user.name`` is a value in an object.
+        schema: all columns with their types, as for :func:`read_csv`. Name a nested value by its path, such as
+            ``user.name``.
         duplicates: how to handle a duplicate key in an object: ``error``, or ``last`` to keep the last value.
         nulls: strings, numbers or words that stand for null, such as ``"NA"``, ``"-999"`` or ``"NaN"``.
-        compression: as for :func:`read_text`.
-        infer_schema_length: None: infer the schema from all rows, as for :func:`read_csv`. A number has no effect.
+        compression: whether to decompress files: ``"auto"`` or ``"none"``; see :func:`read_text`.
+        infer_schema_length: pass None to infer the schema from all rows, as for :func:`read_csv`. A number has no
+            effect.
         follow, all_files, hive_partitioning: as for :func:`read_csv`.
 
     Raises:
@@ -411,35 +451,45 @@ def read_parquet(
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the rows of Parquet files: dicts keyed by column name.
 
-    Only the columns that a native job needs are read. Nested columns, rare types and codecs, and ``follow`` need
-    pyarrow, of the extra ``arrow``.
+    A job that runs in native code reads only the columns that it needs. Nested columns, uncommon types and codecs, and
+    ``follow`` require pyarrow, which the ``arrow`` extra installs.
 
-    A decimal column has the wide type ``decimal(38,s)`` if a value needs over 64 bits or 18 places; with a precision
-    above 19, also if it has 12 or more places, or has places and a sum that could exceed 64 bits. Without usable
-    statistics, this call scans the column to decide.
+    A decimal column with ``s`` places is normally read as the 64-bit type ``decimal(s)``. It is read as the 128-bit
+    type ``decimal(38,s)`` if a value needs more than 64 bits or more than 18 places.
+
+    A decimal column whose declared precision exceeds 19 is also read with 128 bits in two more cases: if it has 12 or
+    more places, or if it has at least one place and its sum could exceed 64 bits.
+
+    mrcore chooses between 64-bit and 128-bit decimals from the file's statistics. If the file has no usable statistics,
+    this call scans the column.
 
     Args:
         paths: a file, a directory with its subdirectories, a glob pattern, or a list. Columns are merged by name.
-        schema: as for :func:`read_csv`. In addition to their stored type, ints may be read as ``float``, ``string``,
-            ``uint64`` or a decimal; decimals as ``float`` or any decimal that fits; dates as ``timestamp``; strings,
-            UUIDs and intervals as ``string`` or ``binary``; and binary as ``string``.
-        follow: read each new file once it is complete. Otherwise as for :func:`read_csv`.
+        schema: all columns with their types, as for :func:`read_csv`. A type may differ from the stored type:
+            - Ints may be read as ``float``, ``string``, ``uint64`` or a decimal.
+            - Decimals may be read as ``float``, or as any decimal type that fits the values.
+            - Dates may be read as ``timestamp``.
+            - Strings, UUIDs and intervals may be read as ``string`` or ``binary``, and binary values as ``string``.
+        follow: watch for new files, and read each one once it is complete. The dataset is then a stream, as with
+            :func:`read_csv`.
         all_files, hive_partitioning: as for :func:`read_csv`.
-        pandas_index: add a named ``RangeIndex``, which pandas stores only in the metadata, as the last column. It is
-            called ``__index_level_0__`` if a column has its name. An index without a name is left out, with a note
-            unless it counts from 0. So is an index whose length differs from the file's.
+        pandas_index: add a named ``RangeIndex``, which pandas stores only in the metadata, as the last column. If
+            another column already has the index's name, the added column is called ``__index_level_0__``. An index is
+            left out if it has no name, or if its length differs from the file's row count. A note reports this, except
+            for an unnamed index that counts from 0.
         clip_dates: clamp dates and timestamps outside the years 1 to 9999, such as ``infinity``, to that range instead
-            of failing. In nanoseconds, ``infinity`` is stored as a valid time in the year 2262, and is read as that
-            time.
-        use_statistics: skip row groups by their statistics, where the program that wrote the file is known to get
-            them right. False: ignore all statistics.
-        rebase_dates: how to read files that Spark wrote in its legacy Julian calendar. ``"auto"`` reads the times that
-            Spark meant, and fails at a timestamp before 1900 unless the file's time zone is UTC; ``"utc"`` assumes that
-            the zone is UTC; ``"off"`` reads the times as they are stored. Spark records its time zone from version 3.2
-            on. With ``"utc"``, a time in another zone is off by the amount that the zone's offset has changed since
-            that time.
-        union_by_name: in an object store, merge the columns of all objects instead of a sample. The columns of local
-            files are always merged.
+            of failing. In a column with nanosecond precision, ``infinity`` is stored as a valid time in the year 2262,
+            and is read as that time.
+        use_statistics: use the files' statistics to skip row groups that cannot match a filter. Statistics are trusted
+            only if the program that wrote the file is known to get them right. If False, all statistics are ignored.
+        rebase_dates: how to read files that Spark wrote in its legacy Julian calendar.
+            - ``"auto"`` converts dates and times to the values that Spark meant. It fails on a timestamp before 1900,
+              unless the file records UTC as its time zone. Spark records the zone from version 3.2 on.
+            - ``"utc"`` converts them on the assumption that Spark ran in UTC. If Spark ran in another zone, an old
+              timestamp is off by however much that zone's UTC offset has changed since.
+            - ``"off"`` reads dates and times as they are stored.
+        union_by_name: in an object store, collect the columns from all files, not just from a sample of the files. The
+            columns of local files are always merged.
 
     Raises:
         UsageError: the files need pyarrow, which is missing.
@@ -512,7 +562,8 @@ def read_files(
     effect on formats that lack them.
 
     Args:
-        format: a value of ``--format``, such as ``"parquet"``. None: detected by magic bytes and file names.
+        format: the file format, such as ``"parquet"``, with the same choices as the command-line option ``--format``.
+            By default, it is detected from the files' names and first bytes.
 
     Example:
         >>> mr.read_files("sales.csv").columns

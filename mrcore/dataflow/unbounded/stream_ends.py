@@ -32,11 +32,12 @@ class View(NamedTuple):
 
     Other programs of the same user read it with :func:`mrcore.open_view`. It survives a stop or a crash.
 
-    After the first :meth:`StreamHandle.cut`, it also writes its changes to the state, for
-    :meth:`mrcore.Dataset.write_view` and :func:`mrcore.serve`.
+    Once you have called :meth:`StreamHandle.cut`, the view also writes its changes to the stream's state directory.
+    :meth:`mrcore.Dataset.write_view` and :func:`mrcore.serve` combine these changes with a batch job's results. Each
+    ``View`` can feed only one view directory.
 
-    Without ``at``, windowed rows spill to disk. Other rows, and windowed rows with a custom ``key``, take about 400
-    bytes each, and must fit in a quarter of the stream's memory. Each ``View`` can feed only one view directory.
+    Without ``at``, rows take about 400 bytes each, and must fit in a quarter of the stream's memory. The exception is
+    window results with the default ``key``, which spill to disk.
 
     Args:
         name: the name by which :func:`mrcore.open_view` finds the view.
@@ -134,12 +135,14 @@ def checked_key(caller: str, plan: Node, key: str | Sequence[str]) -> tuple[str,
 
 
 class ForEachEpoch(NamedTuple):
-    """A stream sink that calls your function with the rows of each epoch, in order.
+    """A stream sink that calls your function with the rows of each epoch (micro-batch), in order.
 
     Delivery is at-least-once. If the process dies during a call or just after it, the next start repeats the call with
-    the same epoch number, and with the rows that the same input gives then. After a power failure several epochs may be
-    repeated, and they have the same input only with ``sync="epoch"``. For exactly-once output, store the epoch number
-    together with the rows, and ignore epochs that are not newer.
+    the same epoch number, and with rows recomputed from the same input. After a power failure several epochs may be
+    repeated. They are guaranteed to cover the same input as before only with ``sync="epoch"``.
+
+    For exactly-once output, store the epoch number together with the rows, and ignore any call whose number is not
+    greater than the stored one.
 
     The stream pauses during a call. If the function raises, the stream fails with a :class:`mrcore.UserCodeError`, and
     the next start retries the same epoch.

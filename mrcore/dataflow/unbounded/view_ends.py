@@ -21,7 +21,7 @@ class ViewResult(NamedTuple):
         path, name: the directory and the name of the view.
         version: the number of the new version.
         keys: the number of keys that the job has written.
-        cut: the last epoch whose input the job has read; None if the view has no stream.
+        cut: the stream's last epoch (micro-batch) whose input the job has read; None if the view has no stream.
         counters: the counters of the job.
 
     Example:
@@ -42,14 +42,17 @@ class ViewResult(NamedTuple):
 def serve(path: Path, stream: StreamHandle | None = None) -> ServedView:
     """Opens a view in a directory: the result of a batch job, merged with the later results of its stream.
 
-    It loads nothing: it memory-maps the files, and picks up new epochs and versions automatically. Any program with
-    read access can do so, even while the stream is not running.
+    The view's files are memory-mapped rather than loaded, and new results appear automatically. Any program with read
+    access can open the view, even while the stream is not running.
 
-    A lookup reads one or two blocks of each file. The first ``top`` for a version and column scans the batch job's
-    results. Later calls look up only the keys that the stream has written, unless those exceed a sixteenth of all keys.
+    A lookup reads one or two blocks of each file.
+
+    The first call of ``top()`` for a column scans all of the batch job's results. Later calls on the same version of
+    the view look up only the keys that the stream has written, unless these are more than a sixteenth of all keys.
 
     Args:
-        stream: the stream that the view must belong to; the call waits until it has started. None: no check.
+        stream: the stream that the view must belong to; the call waits until it has started. With None, the view may
+            belong to any stream, or to none.
 
     Raises:
         InputError: the directory has no view.

@@ -255,7 +255,7 @@ class Count(_Native):
 
 
 class Mean(_Native):
-    """The mean of ints and floats: the float nearest to the exact one.
+    """The mean of ints and floats, computed exactly and then rounded to the nearest float.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")
@@ -269,9 +269,10 @@ class Mean(_Native):
 
 
 class Min(_Native):
-    """The smallest value; among equal ones the first.
+    """The smallest value. If several values are equal, the result is the first of them.
 
-    For the values of pairs, NaN is an error, even inside a tuple or a list. In a column, NaN is the largest value.
+    In the values of ``(key, value)`` pairs, NaN is an error, even inside a tuple or a list. In a column, NaN is the
+    largest value.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")
@@ -284,9 +285,10 @@ class Min(_Native):
 
 
 class Max(_Native):
-    """The largest value; among equal ones the first.
+    """The largest value. If several values are equal, the result is the first of them.
 
-    For the values of pairs, NaN is an error, even inside a tuple or a list. In a column, NaN is the largest value.
+    In the values of ``(key, value)`` pairs, NaN is an error, even inside a tuple or a list. In a column, NaN is the
+    largest value.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")

@@ -17,12 +17,13 @@ if TYPE_CHECKING:
 class Aggregate(Folded):
     """A user-defined aggregate function (UDAF), built from Python functions.
 
-    ``verify=True`` tests the declared properties against the job's values.
+    To test on a job's real values that the aggregate has the properties you declare, such as ``commutative``, pass
+    ``verify=True`` to :func:`mrcore.run`.
 
     Args:
         zero: the initial state, which is copied, or a function that returns it.
         add: ``add(state, value)`` gives the state with one more value. It may change ``state``.
-        merge: ``merge(state, later)`` gives the state of both; must be associative.
+        merge: ``merge(state, later)`` combines two states into one. It must be associative.
         finish: ``finish(state)`` gives the result; by default it is the state.
         commutative: the order of the arguments of ``merge`` does not matter.
         idempotent: merging a state with itself changes nothing.

@@ -18,10 +18,11 @@ if TYPE_CHECKING:
 class TopK(Several, ColumnAggregate):
     """The ``k`` largest values as a list, largest first; equal values keep their order.
 
-    For the values of pairs, NaN is an error, even inside a tuple or a list. In a column, NaN is the largest value.
+    In the values of ``(key, value)`` pairs, NaN is an error, even inside a tuple or a list. In a column, NaN is the
+    largest value.
 
     Args:
-        column: the column to aggregate; omit it for the values of pairs.
+        column: the column to aggregate. Omit it to aggregate the values of ``(key, value)`` pairs.
         k: the number of values, at least 1.
         key: ``key(value)`` is compared instead of the value itself. Not available for columns.
 
@@ -100,10 +101,10 @@ def refuse_nan(aggregate: str) -> NoReturn:
 
 
 class Collect(Several, ColumnAggregate):
-    """All values as a list, in input order. The whole list of a key is in memory, and the budget does not count it.
+    """All values as a list, in input order. The whole list of a key is in memory, outside the job's budget.
 
     Args:
-        column: the column to aggregate; omit it for the values of pairs.
+        column: the column to aggregate. Omit it to aggregate the values of ``(key, value)`` pairs.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")

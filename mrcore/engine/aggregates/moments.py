@@ -118,7 +118,8 @@ def scaled_covariance(count: int, sums: Sequence[int], product: int) -> int:
 class Var(Moments):
     """The sample variance: squared distances from the mean, divided by n - 1. None for fewer than two values.
 
-    The result is the float nearest to the exact one. With an infinity or NaN among the values, it is NaN.
+    The result is computed exactly, and then rounded to the nearest float. With an infinity or NaN among the values, it
+    is NaN.
 
     Example:
         >>> mr.from_dict({"x": [1, 3, 5]}).agg(variance=mr.var("x")).collect()
@@ -145,7 +146,7 @@ class Var(Moments):
 
 
 class Std(Var):
-    """The sample standard deviation: the square root of :class:`Var`, also rounded once.
+    """The sample standard deviation: the square root of :class:`Var`, rounded to the nearest float.
 
     Example:
         >>> mr.from_dict({"x": [1, 3, 5]}).agg(deviation=mr.std("x")).collect()
@@ -159,8 +160,8 @@ class Std(Var):
 class Corr(Moments):
     """Pearson's correlation of two columns, or of values that are pairs of numbers.
 
-    The result is the float nearest to the exact one, from -1 to 1. It is None if either side is constant, and NaN if
-    there is an infinity or NaN. The only ``method`` is ``pearson``.
+    The result lies between -1 and 1, and is computed exactly before it is rounded to a float. It is None if either side
+    is constant, and NaN if there is an infinity or NaN. The only ``method`` is ``pearson``.
 
     Example:
         >>> mr.from_dict({"x": [1, 2, 3], "y": [10, 30, 20]}).agg(r=mr.corr("x", "y")).collect()

@@ -59,7 +59,7 @@ class Quantile(Several, ColumnAggregate):
     interpolated 0.5 quantile is the median.
 
     Args:
-        column: the column to aggregate; omit it for the values of pairs.
+        column: the column to aggregate. Omit it to aggregate the values of ``(key, value)`` pairs.
         quantile: from 0 (the minimum) to 1 (the maximum).
         approx: estimate the quantile of numbers, as a float with a relative error of at most 1/128. Each key then keeps
             only a histogram: values are rounded to seven significant bits and counted, as in DDSketch (Masson, Rim and
@@ -208,7 +208,7 @@ class Distinct(Several, ColumnAggregate):
     """The number of distinct values. NaN equals itself.
 
     Args:
-        column: the column to aggregate; omit it for the values of pairs.
+        column: the column to aggregate. Omit it to aggregate the values of ``(key, value)`` pairs.
         approx: estimate the number with a HyperLogLog, whose standard error is 0.81 %. A key then keeps at most 16,384
             small registers. Equal numbers of different types may be counted separately.
 

@@ -16,7 +16,8 @@ if TYPE_CHECKING:
 class KeyedProcess:
     """A function with state and timers for each key. Subclass it, and pass an instance to :meth:`Grouped.process`.
 
-    Both methods get the key, which may be null and is a tuple if it has several columns, and a context:
+    :meth:`on_row` and :meth:`on_timer` both receive the key, which may be null, and is a tuple if you group by several
+    columns. They also receive a context, ``ctx``:
 
     - ``ctx.state`` is the key's state: any object that can be pickled, at first None. Assign to it or change it in
       place. Assigning None frees it. Attributes of ``self`` are not checkpointed, and each worker has its own.
@@ -26,9 +27,11 @@ class KeyedProcess:
       ``ctx.time``.
     - ``ctx.cancel_timer(name)`` removes a timer, if there is one.
 
-    They yield rows, return a row or a list of rows, or return None. Each result has the time of the call. At a drain or
-    the end of a batch job, timers that ``on_timer`` has set beyond the last event of the input are dropped, so periodic
-    timers end.
+    ``on_row`` and ``on_timer`` may yield rows, return a row or a list of rows, or return None. Each output row gets
+    ``ctx.time`` as its event time.
+
+    When a stream is drained or a batch job ends, mrcore drops any timers that ``on_timer`` has set for times after the
+    last input event. Otherwise a periodic timer would keep the job running forever.
 
     Example:
         This reports a user's clicks once the user has been quiet for a minute.

@@ -51,7 +51,8 @@ class ObjectInfo(NamedTuple):
     Attributes:
         key: its path below the root, without a leading slash. The key of a directory ends with a slash.
         size: its size in bytes.
-        version: any text that changes whenever the bytes do, such as an ETag; the same in listings and in ``head``.
+        version: any text that changes whenever the bytes do, such as an ETag. ``list()`` and ``head()`` must report the
+            same version.
     """
 
     key: str
@@ -97,15 +98,18 @@ def part_bytes_for(size: int) -> int | None:
 class Store:
     r"""The base class of stores: a bucket, a container or a file system, whose objects have keys.
 
-    A read-only store implements :meth:`list`, :meth:`head` and :meth:`read`; a writable one also :meth:`put`,
-    :meth:`put_new`, :meth:`copy` and :meth:`delete`. Several threads call the methods at once. A method retries what is
-    worth retrying, and then raises an ``OSError`` whose text has the reason and a remedy, and no secret; mrcore adds
-    the URL. A ``ConnectionError`` means an outage, after which the job can be resumed. Register a subclass with
-    :func:`mrcore.register_store`, and test it with :class:`mrcore.testing.StoreContract`.
+    A read-only store implements :meth:`list`, :meth:`head` and :meth:`read`; a writable one also implements
+    :meth:`put`, :meth:`put_new`, :meth:`copy` and :meth:`delete`. Several threads call the methods at once.
+
+    Each method should retry temporary failures itself, and then raise an ``OSError``. The message should give the
+    reason and a remedy, and contain no secrets; mrcore adds the URL. A ``ConnectionError`` means an outage, after which
+    the job can be resumed.
+
+    Register a subclass with :func:`mrcore.register_store`, and test it with :class:`mrcore.testing.StoreContract`.
 
     Attributes:
-        copy_bytes_max: the size of the largest object that :meth:`copy` accepts, or None for no limit. The driver
-            downloads and uploads larger parts of a result, except in S3.
+        copy_bytes_max: the size of the largest object that :meth:`copy` accepts, or None for no limit. mrcore copies
+            larger output files by downloading and uploading them again, except in S3.
         can_list: whether the store can list objects. If not, URLs name single objects and are never patterns.
         credentials: a description of the source of the credentials, for ``mrcore doctor``.
 
@@ -164,7 +168,8 @@ class Store:
     def put_new(self, key: str, data: bytes) -> bool:
         """Atomically creates an object unless it exists, and returns whether it did.
 
-        It may return False for its own object if a response was lost.
+        If the server's response is lost, a retry may find the object that this very call created. The method may return
+        False in that case.
         """
         raise NotImplementedError
 
@@ -199,7 +204,10 @@ class Store:
         """Drops cached credentials. Called after access was denied, before the store is recreated."""
 
     def settings_for_workers(self, settings: StoreSettings) -> StoreSettings:
-        """Optional: returns the settings with which other machines reach this store. Only ``forward`` adds secrets."""
+        """Optional: returns the settings with which other machines reach this store.
+
+        They include secrets only if the store was configured with ``forward=True``.
+        """
         if settings.forward:
             return settings._replace(profile=None, options=dict(settings.options))
         options = {

@@ -47,7 +47,7 @@ def configure_store(
     """Configures access to the URLs under a prefix, for all later jobs of this program. The longest prefix wins.
 
     Args:
-        prefix: such as ``s3://logs/2026``, ``s3://logs``, or ``s3://`` for all buckets.
+        prefix: the URL prefix, such as ``s3://logs/2026``, ``s3://logs``, or ``s3://`` for all buckets.
         endpoint: the address of a compatible server, such as MinIO.
         region: the region of an S3 bucket.
         profile: the AWS profile with the credentials, region and endpoint.
@@ -55,7 +55,8 @@ def configure_store(
         forward: send this program's credentials to the workers of a cluster, Dask or Ray, which otherwise use their
             own.
         only_writer: allow output to a store without conditional writes. No other job may write to the same prefix.
-        options: for the client library, such as ``access_key_id``, ``account_name`` or ``read_timeout``.
+        options: further settings for the store's client library, such as ``access_key_id``, ``account_name`` or
+            ``read_timeout``.
 
     Raises:
         UsageError: an argument is invalid.
@@ -142,7 +143,8 @@ def configure_from_text(text: str) -> None:
 def register_store(scheme: str, factory: Factory) -> None:
     """Makes ``scheme://`` URLs use a store of your own, in this program and its workers.
 
-    A package does the same with an entry point in the group ``mrcore.stores``, whose name is the scheme.
+    A package can also register a store through an entry point in the group ``mrcore.stores``. The entry point's name is
+    the URL scheme.
 
     :class:`mrcore.Store` has an example.
 

@@ -91,13 +91,13 @@ class StreamHandle(JobHandle[StreamResult]):
 
     @short_tracebacks
     def cut(self) -> Cut:
-        """Ends the current epoch and returns its source offsets, called a *cut*.
+        """Ends the current epoch (micro-batch), and returns a *cut*: the offsets up to which each input was read.
 
-        With :meth:`mrcore.Dataset.upto`, a batch job reads the same rows: those of this epoch and all earlier ones.
-        A cut is plain data: it can be pickled, and :meth:`Cut.encode` serializes it to bytes.
+        Pass the cut to :meth:`mrcore.Dataset.upto` to run a batch job over exactly the rows that the stream has read so
+        far. A cut is plain data: it can be pickled, and :meth:`Cut.encode` serializes it to bytes.
 
-        Each :class:`mrcore.View` sink starts a new generation, so that :meth:`mrcore.Dataset.write_view` can replace
-        the earlier ones.
+        Each :class:`mrcore.View` sink stores its results after this call separately from the earlier ones, so that
+        :meth:`mrcore.Dataset.write_view` can replace the earlier results with a batch job's.
 
         Raises:
             UsageError: the source is ``listen()``, the stream has ended, or one of its own functions called this.
@@ -140,9 +140,10 @@ class StreamHandle(JobHandle[StreamResult]):
 
     @property
     def view(self) -> StreamView | ServedView:
-        """The latest rows by key of the stream's only :class:`mrcore.View` sink. Still readable after it has ended.
+        """The stream's only :class:`mrcore.View`, for looking up rows by key. It stays readable after the stream ends.
 
-        If the view has a folder, this is what :func:`mrcore.serve` returns for it.
+        If the view is stored in a directory (``at=``), this is the object that :func:`mrcore.serve` returns for that
+        directory.
 
         Raises:
             UsageError: the stream has no view, or several: then use :meth:`view_named`.
@@ -174,7 +175,7 @@ class StreamHandle(JobHandle[StreamResult]):
     def stop(self) -> StreamResult:
         """Writes a checkpoint and stops the stream. A later run with the same state resumes from it.
 
-        A standby stops waiting.
+        If the stream is a standby that is waiting to take over from another process, it stops waiting.
 
         Raises:
             MrcoreError: the stream has failed.
@@ -194,7 +195,7 @@ class StreamHandle(JobHandle[StreamResult]):
     def drain(self) -> StreamResult:
         """Reads the input that has arrived, closes all windows, emits their rows, and ends the stream permanently.
 
-        A standby does that when it has taken over.
+        If the stream is a standby for another process, it drains once it has taken over.
 
         Raises:
             MrcoreError: the stream has failed.

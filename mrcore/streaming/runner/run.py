@@ -107,13 +107,21 @@ class StreamResult(NamedTuple):
 
     Attributes:
         outputs: the directories of its output.
-        counters: totals over all runs: ``rows_late``, ``rows_untimed``, ``rows_future``, ``rows_repeated``,
-            ``records_skipped``, and how often input disappeared before it was read: ``files_lost``.
-            For messages: ``gaps_skipped`` and ``tombstones_skipped``.
-            For ``listen()``, in this run: ``lines_refused``, ``lines_cut_off``, ``connections_refused``.
-            Also in this run: ``workers_lost`` (workers that died), ``files_emptied`` (files truncated or replaced).
-        epochs, rows: how many it published in this run; the rows are those of its first sink.
-        is_drained: whether it was drained, which ends it permanently.
+        counters: counts of dropped input and other problems. The totals cover all runs of the stream, except where
+            noted.
+            - ``rows_late``, ``rows_untimed`` and ``rows_future`` count rows that were late, had no readable time, or
+              were far ahead of the wall clock.
+            - ``rows_repeated`` counts duplicate events that were dropped, and ``records_skipped`` counts bad rows.
+            - ``files_lost`` and ``gaps_skipped`` count files and ranges of messages that disappeared before they were
+              read.
+            - ``tombstones_skipped`` counts messages without a value.
+            - ``lines_refused``, ``lines_cut_off`` and ``connections_refused`` count what ``listen()`` dropped in this
+              run.
+            - ``workers_lost`` counts workers that died in this run, and ``files_emptied`` counts files that were
+              truncated or replaced in this run.
+        epochs, rows: the numbers of epochs (micro-batches) and rows that the stream published in this run. Only the
+            first sink's rows are counted.
+        is_drained: whether the stream was drained, which closes all windows and ends it permanently.
 
     Example:
         >>> result = mr.read_csv("clicks/", follow=True).submit("copy/", state="state/").drain()

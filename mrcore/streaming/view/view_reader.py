@@ -20,7 +20,7 @@ class ViewSource(Protocol):
 
 
 class StreamView:
-    """A materialized view: the latest rows of a stream, by key. Each read sees the end of one epoch.
+    """A materialized view: the latest rows of a stream, by key. Each read sees a consistent snapshot.
 
     After ``count()``, a key is a word as bytes or str, and its value is a number. After ``window(...)``, a key is the
     tuple of the window's start and the columns of ``group_by``, and its value is a row; see :class:`mrcore.View`.
@@ -69,11 +69,13 @@ class StreamView:
 
     @property
     def epoch(self) -> int:
-        """Number of the last epoch that had rows."""
+        """The number of the last epoch (micro-batch) that had rows."""
         return self._source.ask(ViewRequest()).epoch
 
     def scan(self, start: Any = None, stop: Any = None, limit: int = 1000) -> list[Any]:
-        """Returns elements in key order, in the form of :meth:`mrcore.Dataset.collect`, all from one epoch.
+        """Returns a range of elements in key order, all from one consistent snapshot.
+
+        The elements have the same form as in :meth:`mrcore.Dataset.collect`.
 
         Args:
             start: the first key, or the leading columns of a composite key. None starts at the first row.
