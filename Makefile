@@ -4,7 +4,7 @@ PYTHON ?= python3
 SERVERS ?= build/servers
 BIN = $(abspath $(VENV))/bin
 
-.PHONY: develop test outside stores soak mutants lint format sanitize bench site deps wheel constraints clean
+.PHONY: develop test outside stores soak mutants lint format sanitize bench site deps wheel wheels constraints clean
 
 develop: # an environment with mrcore built in place; again after a change to csrc/ or a .pyx
 	test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
@@ -50,6 +50,9 @@ deps: # the tests of kernels and engine and those from end to end, with the newe
 wheel: # dist/: for this machine's Python, and every Linux whose C library is as new as the tag says
 	$(BIN)/python .ci/requirements.py build wheel | xargs -d '\n' $(BIN)/python -m pip install --quiet
 	PYTHON=$(BIN)/python bash .ci/wheel
+
+wheels: # dist/: for each supported Python, and every Linux with glibc 2.28 or later; needs only micromamba
+	bash .ci/wheels
 
 constraints: # the newest releases, to be committed when .ci/run and .ci/release were green with them
 	rm -rf build/newest && $(PYTHON) -m venv build/newest

@@ -36,7 +36,7 @@ from setuptools.command.build_ext import build_ext
 STORE = "build/units"
 KERNELS = "mrcore/kernels"
 HEADER_PATHS = ("include", "platinclude")
-KEPT = 6  # products of one name, the newest: two Pythons, with and without sanitizers, before and after a change
+KEPT = 9  # products of one name, the newest: five wheels, and a plain and a sanitized build before and after a change
 NO_COMPILER = "install gcc and Python's headers (Debian: apt install gcc libc6-dev python3-dev), or name another in CC"
 SEARCHED = (  # variables that tell gcc where to look
     "CPATH", "C_INCLUDE_PATH", "LIBRARY_PATH", "COMPILER_PATH", "GCC_EXEC_PREFIX", "SOURCE_DATE_EPOCH", "LD_RUN_PATH",
