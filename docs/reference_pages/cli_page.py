@@ -44,7 +44,10 @@ def draw_cli_page() -> str:
     ]
     for name, parser in parsers.items():
         blocks += _command(name, parser, shared_options, shared_notes)
-    blocks += ["## Shared options", "Every command also has `--help` for its own options, and `--help-all`."]
+    blocks += [
+        "## Shared options",
+        "In a terminal, `--help` shows a command's main options, and `--help-all` shows all.",
+    ]
     for commands, options in _by_commands(shared_options).items():
         blocks += [f"Options of {commands}:", _table(options)]
     blocks.append("## Shared notes")
@@ -126,7 +129,10 @@ def _options(parser: argparse.ArgumentParser) -> Iterator[Option]:
         usage = f"{', '.join(action.option_strings)} {forms.get(action.nargs, value)}".strip()
         # The help of --version is argparse's own text.
         about = "print the version" if isinstance(action, argparse._VersionAction) else action.help or ""
-        yield Option([usage, *action.option_strings][-1], usage, _plain(about.replace("%%", "%")))
+        name = [usage, *action.option_strings][-1]
+        if isinstance(action, argparse.BooleanOptionalAction):
+            name = name.replace("--no-", "--", 1)
+        yield Option(name, usage, _plain(about.replace("%%", "%")))
 
 
 def _table(options: list[Option]) -> str:

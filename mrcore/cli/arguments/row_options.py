@@ -50,7 +50,7 @@ def add_rows(parser: Parser) -> argparse._ArgumentGroup:
         default=[],
         metavar="COLUMN=TYPE",
         help="set a column's type: int, float, string, bool, date, timestamp, binary, 'decimal(2)', "
-        "'date(%%d/%%m/%%Y)' or 'timestamp(DMY)' (default: inferred from the first MiB of each file)",
+        "'date(%%d/%%m/%%Y)' or 'timestamp(DMY)' (default: inferred from the first MiB of up to 64 files)",
     )
     group.add_argument(
         "--schema",

@@ -29,7 +29,7 @@ To set the types yourself, save this command's output to a file, edit it, and pa
 
 def add_parser(verbs: Commands) -> None:
     """Registers ``mrcore schema``."""
-    about = "Print each column's name and type. For CSV and JSON, types are inferred from the first MiB of each file."
+    about = "Print each column's name and type. CSV and JSON types are inferred from the first MiB of up to 64 files."
     parser = add_verb(verbs, "schema [options] [PATH ...]", "print columns and types", _EXAMPLES, _NOTES, about=about)
     parser.set_defaults(run=run, output=None)
     parser.featured = ("--format", "--infer-all", "--null", "--type")

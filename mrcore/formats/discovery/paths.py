@@ -61,7 +61,7 @@ class Paths(tuple[str | bytes, ...]):
             (:mod:`mrcore.plan.partition_filter`). It is part of the plan's fingerprint.
         schemas: the :func:`mrcore.formats.schemas.schema_check.digest_of_names` of each set of columns in the sampled
             objects, if tasks must check the other objects.
-        infers_all: the columns of CSV and JSON are inferred from all rows, not from the first MiB of each file.
+        infers_all: the columns of CSV and JSON are inferred from all rows, not from a sample.
         is_widened: ``infers_all`` was set for the second run of a job; see :mod:`mrcore.plan.widening`.
         former_numbers: in such a second run, the columns that were numeric in the sample and are now plain text.
         is_sampled: the columns were inferred from only some of the rows.
