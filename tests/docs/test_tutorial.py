@@ -44,7 +44,9 @@ class Answers(NamedTuple):
 
 def compute_answers(tree: Path) -> Answers:
     """Computes the answers without mrcore and without the page's code."""
-    words, bigrams, tokens = Counter(), Counter(), Counter()
+    words = Counter()
+    bigrams = Counter()
+    tokens = Counter()
     misspelled_files = []
     for path in tree.rglob("*"):
         if path.is_symlink() or not path.is_file():  # links lead to files of the tree, which mrcore reads once
@@ -91,7 +93,10 @@ def write_stand_in(folder: Path) -> None:
     vocabulary = [*long_words, "the", "is", "of", "to", "form", "from", "funzionalità", "内核文档", "\t", "\n", "\n"]
     tree = folder / "linux-source-1.0"
     for number in range(40):
-        words = draw.choices(vocabulary, k=8000) + ["reserved", "reversed"] + ["recieve"] * (number % 9 == 0)
+        words = draw.choices(vocabulary, k=8000)
+        words += ["reserved", "reversed"]
+        if number % 9 == 0:
+            words.append("recieve")
         for word in long_words:
             at = draw.randrange(len(word) - 1)
             words.append(word[:at] + word[at + 1] + word[at] + word[at + 2 :])
@@ -204,7 +209,8 @@ class TutorialReader(Reader):
     def run_on_dask(self) -> None:
         self.take("pip install")
         (self.here / "on_dask.py").write_text(self.take("from dask").text)
-        script, shown = self.take("python on_dask.py"), self.take("identical")
+        script = self.take("python on_dask.py")
+        shown = self.take("identical")
         if dask := importlib.util.find_spec("distributed"):
             self.env["PYTHONPATH"] += f":{Path(dask.origin).parents[1]}"
             assert self.sh(script.text).endswith(shown.text)  # Dask may log before it
