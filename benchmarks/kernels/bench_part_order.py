@@ -26,7 +26,8 @@ def test_parts_are_merged(benchmark, report) -> None:
 
     def merge() -> str:
         digest = xxhash.xxh3_64()
-        interleave_rows(pieces, map(parts_of, Merge(runs, "records", kind="values")), digest.update, is_csv=False)
+        for text in interleave_rows(pieces, map(parts_of, Merge(runs, "records", kind="values")), is_csv=False):
+            digest.update(text)
         return digest.hexdigest()
 
     report(benchmark.pedantic(merge, rounds=9, warmup_rounds=1), ROWS)

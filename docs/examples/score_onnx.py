@@ -48,5 +48,5 @@ class TopicSimilarity:
         mask = np.array([encoding.attention_mask for encoding in encodings], np.int64)
         inputs = {"input_ids": ids, "attention_mask": mask, "token_type_ids": np.zeros_like(ids)}
         (vectors,) = self.session.run(["last_hidden_state"], inputs)
-        sums = (vectors * mask[:, :, None]).sum(axis=1)
+        sums = (np.asarray(vectors) * mask[:, :, None]).sum(axis=1)
         return sums / np.linalg.norm(sums, axis=1, keepdims=True)

@@ -4,8 +4,10 @@ import gzip
 import json
 import os
 import random
+import sys
 from pathlib import Path
 
+import cloudpickle
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
@@ -13,6 +15,8 @@ from corpus_reference import PIECES, contents, lines_of, listed, report, write_c
 from crawl_reference import record, response, rows_in, shards_in, texts_in, write_crawl, write_tokenizer
 
 import mrcore as mr
+
+cloudpickle.register_pickle_by_value(sys.modules[__name__])  # workers do not find the tests
 
 pytestmark = pytest.mark.usefixtures("here")
 INLINE = mr.Inline()

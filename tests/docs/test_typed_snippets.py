@@ -149,6 +149,8 @@ def programs() -> dict[str, str]:
                 )
             elif source.startswith("cluster = dask_jobqueue"):
                 source = BEFORE_FRAGMENT + source
+            elif "ProtobufDeserializer(" in source:  # pyright does not see the constructor, which that class assigns
+                source = f"# pyright: reportCallIssue=false\n{source}"
             sources[name] = source
     return sources
 

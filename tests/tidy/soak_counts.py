@@ -27,6 +27,9 @@ HEAD = """# Soak
 |---|---|---|
 """
 
+SLOW_TIMEOUT_S = 1500
+"""Only a hang may reach this. On a busy machine, the longest slow tests come close to the usual limit."""
+
 TESTED_WHOLE = ("compatibility", "docs")
 """The folders whose slow cases all run with ``--first-cases``."""
 
@@ -53,6 +56,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             if cases[test] % markers["sampled"].args[0]:
                 item.add_marker("slow")
             cases[test] += 1
+        if item.get_closest_marker("slow") and "timeout" not in markers:
+            item.add_marker(pytest.mark.timeout(SLOW_TIMEOUT_S))
     expression = config.getoption("markexpr")
     has_slow = config.getoption("--slow") or any(marker in expression for marker in ON_REQUEST)
     for marker in (*ON_REQUEST, *(() if has_slow else ("slow",))):

@@ -5,12 +5,16 @@ import dataclasses
 import operator
 import pickle
 import re
+import sys
 
+import cloudpickle
 import pytest
 
 import mrcore as mr
 from mrcore.dataflow import executors, running
 from mrcore.dataflow.diagnostics import text_remedies
+
+cloudpickle.register_pickle_by_value(sys.modules[__name__])  # workers do not find the tests
 
 COUNTS = "[('blue', 1), ('green', 1), ('red', 3)]"
 

@@ -7,13 +7,17 @@ import json
 import operator
 import pickle
 import random
+import sys
 from decimal import Decimal
 
+import cloudpickle
 import pytest
 
 import mrcore as mr
 from mrcore.engine.aggregates import column_aggregates
 from mrcore.engine.aggregates.registry import AGGREGATES, identify
+
+cloudpickle.register_pickle_by_value(sys.modules[__name__])  # workers do not find the tests
 
 HERE = mr.Inline()
 HOUR = datetime.timedelta(hours=1)

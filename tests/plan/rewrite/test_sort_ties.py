@@ -83,7 +83,14 @@ def random_joins(rng, tables):
     return results[-1]
 
 
-@pytest.mark.parametrize("seeds", [[*range(20), 140], pytest.param(range(20, 500), marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "seeds",
+    [
+        [*range(20), 140],
+        pytest.param(range(20, 120), marks=pytest.mark.slow),
+        pytest.param(range(120, 500), marks=pytest.mark.soak),
+    ],
+)
 def test_random_ties_are_in_the_order_of_the_joined_rows(tables, seeds, monkeypatch):
     freed = 0
     for seed in seeds:

@@ -123,5 +123,5 @@ def test_the_reference_has_each_operation_and_leads_to_its_types(page, service):
     paths = service.get("/openapi.json")["paths"]
     assert page.locator("summary .badge").count() == sum(map(len, paths.values()))
     page.locator("#submit_job").get_by_role("link", name="Submission").click()
-    see(page, "how many part files", "#type-Submission")
+    see(page, "number of part files", "#type-Submission")
     check_looks(page)
