@@ -49,6 +49,7 @@ def test_a_page_outlives_its_service_and_catches_up(window, start):
     sign_in(window, service)
     go(window, f"#/jobs/{identity}")
     has_state(window, "running")
+    see(window, "has been processing one record")  # with a long path, which must wrap
     service.stop()
     see(window, "The service does not answer.")
     has_state(window, "running")
