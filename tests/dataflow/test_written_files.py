@@ -223,7 +223,7 @@ def test_a_compression_that_cannot_be_written_is_refused_and_the_advice_works(na
 def test_zstd_without_its_library_is_refused_before_the_job(monkeypatch):
     for name in ("backports", "compression"):
         monkeypatch.setitem(sys.modules, name, None)
-    with pytest.raises(UsageError, match=r"pip install '\.\[fast\]'"):
+    with pytest.raises(UsageError, match=r"pip install .*(\[fast\]|extra 'fast')"):
         rows().write_csv("out.csv.zst", run=False)
 
 

@@ -41,7 +41,7 @@ def test_a_certificate_made_by_the_openssl_command_is_kept(tmp_path, only_openss
 
 def test_without_the_package_and_openssl_the_error_names_both(tmp_path, monkeypatch, only_openssl):
     monkeypatch.setenv("PATH", "")
-    with pytest.raises(MrcoreError, match=r"pip install '\.\[cluster\]'.*openssl"):
+    with pytest.raises(MrcoreError, match=r"pip install .*(\[cluster\]|extra 'cluster').*openssl"):
         own_certificate(os.fsencode(tmp_path))
     assert os.listdir(tmp_path) == []
 

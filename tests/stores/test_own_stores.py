@@ -67,7 +67,7 @@ def test_the_command_finds_a_store_by_its_entry_point(shell, bucket):
 @pytest.mark.parametrize("url", ["s3://bucket/a", "hdfs://127.0.0.1/a", "sftp://127.0.0.1/a"])
 def test_a_missing_extra_is_named(shell, url):
     without_extra(shell)
-    assert shell.run("wordcount", url).failed(2, url.removesuffix("/a"), "pip install '.[stores]'")
+    assert shell.run("wordcount", url).failed(2, url.removesuffix("/a"), install_advice("stores"))
 
 
 @pytest.mark.parametrize("url", ["foo://x", "s4://bucket", "htps://host"])

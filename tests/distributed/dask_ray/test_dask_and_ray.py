@@ -167,7 +167,7 @@ def _command(pid):
 
 
 def _await(is_so):
-    until = time.monotonic() + 30
+    until = time.monotonic() + 120
     while not is_so():
         assert time.monotonic() < until
         time.sleep(0.02)

@@ -2,6 +2,7 @@
 
 import os
 import signal
+from pathlib import Path
 
 import pytest
 from compared_jobs import PIPELINE
@@ -54,6 +55,12 @@ def resume(engine, output, *arguments, **kill):
     return run_driver(*arguments, *where, cwd=engine.folder, env=engine.environment, **kill)
 
 
+def task_logs(engine):
+    """Unlike ``Path.rglob``, ``os.walk`` passes over a folder that a worker deletes meanwhile."""
+    paths = [Path(folder, name) for folder, _, names in os.walk(engine.tmp) for name in names]
+    return [path for path in paths if path.name.startswith("finished-")]
+
+
 def check_output(engine, output, job):
     def files(folder):
         paths = [path for path in folder.rglob("*") if path.is_file() and path.name not in of_the_run]
@@ -77,7 +84,7 @@ def test_the_outputs_of_a_lost_worker_are_made_again(engine, kill_after):
     output = f"lost-{kill_after}"
     resume(engine, output, *JOBS["dedup"], kill_after=kill_after)
     os.kill(engine.workers()[0][0], signal.SIGKILL)
-    _await(lambda: len(list(engine.tmp.rglob("finished-*"))) == 1)
+    _await(lambda: len(task_logs(engine)) == 1)
     resume(engine, output, *JOBS["dedup"])
     check_output(engine, output, "dedup")
 
@@ -129,7 +136,7 @@ def counted(engine):
 
 def test_tasks_that_finish_without_a_driver_count(engine, counted):
     counted.end_driver(signal.SIGKILL)
-    _await(lambda: sum(log.read_bytes().count(b"\n") for log in engine.tmp.rglob("finished-*")) == 6)
+    _await(lambda: sum(log.read_bytes().count(b"\n") for log in task_logs(engine)) == 6)
     counted.finish("--resume")
     assert counted.calls() == list(range(8))
 
