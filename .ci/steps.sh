@@ -34,6 +34,7 @@ end_step() { # REMARK
     line=$(printf '%5d s  %s%s' $((SECONDS - step_start)) "$step_name" "$1")
     printf -- '---- %s\n' "$line"
     step_times+=$line$'\n'
+    step_name=""
 }
 
 finish() { # at any exit, so that a failed run has its times too
@@ -64,6 +65,12 @@ start_when_idle() {
     running[$1]=$!
 }
 
+start_in_background() { # NAME COMMAND...: at the usual priority
+    # bash lets a background command ignore these signals, and the tests that send them would hang.
+    setsid env --default-signal=INT,QUIT "${@:2}" >"$work/$1.log" 2>&1 &
+    running[$1]=$!
+}
+
 wait_for() { # NAME
     local status=0
     wait "${running[$1]}" || status=$?
@@ -78,11 +85,15 @@ can_install_packages() {
     [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null
 }
 
+apt_get() { # ARGUMENT...: waits for a step in the background that also calls it, because apt would fail
+    DEBIAN_FRONTEND=noninteractive flock --close .ci/steps.sh apt-get -qq "$@"
+}
+
 install_packages() { # PACKAGE...
     [ $# -gt 0 ] || return 0
     can_install_packages || { echo "install these packages, and run this again: $*" >&2; exit 1; }
-    apt-get update -qq
-    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@"
+    apt_get update
+    apt_get install -y --no-install-recommends "$@"
 }
 
 install_readme_packages() { # the compiler and the distribution's Python: only what the README names
