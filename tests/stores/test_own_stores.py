@@ -6,6 +6,7 @@ import shutil
 
 import pytest
 
+from mrcore.base.extras import install_advice
 from tests.conftest import make_text
 from tests.stores import folder_store
 from tests.stores.store_jobs import local, python, rows, succeed
