@@ -204,3 +204,11 @@ def test_a_version_3_state_resumes_as_version_8(folder):
     stream.drain()
     found = json.loads(program.read_text())
     assert (ids(folder), found["version"], found["began"]) == ([1, 2, 3], 8, 3)
+
+
+def test_invalid_utf8_in_a_state_is_reported_as_corruption(folder):
+    run(folder, "logs", 2)
+    program = folder / "state" / "program.json"
+    program.write_bytes(program.read_bytes().replace(b"logs", b"l\xffgs"))
+    with pytest.raises(mr.CorruptionError, match=r"invalid stream program: .*program\.json"):
+        run(folder, "logs", 3)
