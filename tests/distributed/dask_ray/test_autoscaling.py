@@ -114,9 +114,7 @@ def test_an_engine_grows_for_a_job_and_shrinks_afterwards(tmp_path, package, arg
         pytest.skip(f"{package} is not installed")
     (tmp_path / "program.py").write_text(JOB + {"distributed": DASK, "ray": RAY}[package])
     with tempfile.TemporaryDirectory(prefix="mr", dir="/tmp") as tmp, (tmp_path / "log").open("w") as log:
-        keep_ray_at_home(tmp)
-        environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "HOME": tmp, "TMPDIR": tmp}
-        environment["RAY_USAGE_STATS_ENABLED"] = "0"
+        environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "TMPDIR": tmp, **keep_ray_at_home(tmp)}
         environment["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "0"  # which keeps Ray on loopback, on Linux too
         environment |= {"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN": os.urandom(16).hex()}
         command = [sys.executable, "-P", "program.py", f"{tmp}/engine", *arguments]

@@ -55,9 +55,12 @@ ENGINES = {"dask": ("distributed", DASK), "ray": ("ray", RAY)}
 
 
 def keep_ray_at_home(home):
-    """Without this file in its home folder, Ray asks the metadata services of clouds which one it is in."""
+    """Prepares a home folder, and returns the variables with which Ray contacts no other machine."""
+    # Without this file, Ray asks the metadata services of clouds which one it is in.
     with open(os.path.join(home, "ray_bootstrap_config.yaml"), "w") as file:
         file.write("provider: {type: local}\n")
+    # Ray also reports that its statistics are off. An invalid URL makes that fail before it connects.
+    return {"HOME": str(home), "RAY_USAGE_STATS_ENABLED": "0", "RAY_USAGE_STATS_REPORT_URL": "off"}
 
 
 class Engine:
@@ -75,11 +78,9 @@ class Engine:
         self.environment = {
             **os.environ,
             "PYTHONPATH": os.pathsep.join(sys.path),
-            "HOME": str(tmp),
             "TMPDIR": str(tmp),
-            "RAY_USAGE_STATS_ENABLED": "0",
+            **keep_ray_at_home(tmp),
         }
-        keep_ray_at_home(tmp)
         (folder / "engine.py").write_text(program)
         write_jobs(folder)
         self.log = (folder / "engine.log").open("w")

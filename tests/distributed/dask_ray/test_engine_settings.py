@@ -101,9 +101,8 @@ def run_program(package, program, folder):
         pytest.skip(f"{package} is not installed")
     (folder / "program.py").write_text(COMMON + program)
     with tempfile.TemporaryDirectory(prefix="mr", dir="/tmp") as tmp:  # the path of a socket must be short
-        keep_ray_at_home(tmp)
-        environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "HOME": tmp, "TMPDIR": tmp}
-        environment |= {"RAY_USAGE_STATS_ENABLED": "0", "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0"}
+        environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "TMPDIR": tmp, **keep_ray_at_home(tmp)}
+        environment["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "0"
         environment["XDG_STATE_HOME"] = str(folder / "state")
         subprocess.run([sys.executable, "-P", "program.py"], cwd=folder, env=environment, check=True)
 

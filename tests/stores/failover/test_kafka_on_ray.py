@@ -59,12 +59,10 @@ def test_each_count_comes_once_although_a_node_is_lost(kafka, bucket, shell):
     with contextlib.ExitStack() as stack:
         tmp = tempfile.mkdtemp(prefix="mr", dir="/tmp")  # the path of a socket may have about a hundred bytes
         stack.callback(shutil.rmtree, tmp)
-        keep_ray_at_home(tmp)
         env = os.environ | {
             "PYTHONPATH": shell.env["PYTHONPATH"],
-            "HOME": tmp,
             "TMPDIR": tmp,
-            "RAY_USAGE_STATS_ENABLED": "0",
+            **keep_ray_at_home(tmp),
             "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0",
             "RAY_raylet_start_wait_time_s": "200",
             "RAY_health_check_period_ms": "500",
