@@ -42,6 +42,13 @@ class SentFile(msgspec.Struct, frozen=True, array_like=True):
     size: int
 
 
+class BundlePosition(msgspec.Struct, frozen=True, array_like=True):
+    """Where a file begins in a *bundle*: a blob that holds several small input files, one after the other."""
+
+    offset: int
+    bundle_size: int
+
+
 class SentInput(msgspec.Struct, frozen=True, array_like=True):
     """An input file of the job, as the driver saw it.
 
@@ -55,6 +62,7 @@ class SentInput(msgspec.Struct, frozen=True, array_like=True):
             worker's disk.
         checksum: a checksum of sampled bytes, by which workers recognize the file after it has grown. None if the file
             must not grow.
+        position: None unless ``blob`` is a bundle.
     """
 
     path: bytes
@@ -64,6 +72,12 @@ class SentInput(msgspec.Struct, frozen=True, array_like=True):
     blob: str = ""
     remote: bytes = b""
     checksum: int | None = None
+    position: BundlePosition | None = None
+
+    @property
+    def blob_size(self) -> int:
+        """The size of ``blob`` in bytes."""
+        return self.size if self.position is None else self.position.bundle_size
 
 
 class StepContext(msgspec.Struct, frozen=True):
@@ -156,7 +170,10 @@ def decode_reference(spec: bytes) -> TaskReference | None:
 
 def uploaded_input_name(input_file: SentInput) -> bytes:
     """Returns the name that an uploaded input file has in the job's directory on a worker."""
-    return b"input-" + input_file.blob.encode()
+    name = b"input-" + input_file.blob.encode()
+    if input_file.position is None:
+        return name
+    return b"%b-%d-%d" % (name, input_file.position.offset, input_file.size)
 
 
 def local_input_state(input_file: SentInput) -> FileState | None:

@@ -10,10 +10,20 @@ import contextlib
 import heapq
 import os
 
+from msgspec.structs import replace
+
 from mrcore.base.ids import parse_attempt
 from mrcore.distributed.driver.submissions import Payload, TaskBlob
 from mrcore.distributed.sent_modules import modules_of
-from mrcore.distributed.sent_tasks import SentFile, SentInput, SentTask, StepContext, encode_context, encode_tasks
+from mrcore.distributed.sent_tasks import (
+    BundlePosition,
+    SentFile,
+    SentInput,
+    SentTask,
+    StepContext,
+    encode_context,
+    encode_tasks,
+)
 from mrcore.distributed.shared_values import encode_specs
 from mrcore.engine.needs import inputs_of, names_in
 from mrcore.engine.spec import NO_KEYS
@@ -21,15 +31,15 @@ from mrcore.formats.discovery.growing import FILES_MAX
 from mrcore.scheduler.spec import StageSpec
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.attachments import SOURCES_VARIABLE
-from mrcore.storage.inputs.blobs import name_of_bytes, name_of_file, unwritten_blob, write_blob
-from mrcore.storage.inputs.mapped import SAMPLED_BYTES, open_input, prefix_checksum, state_of
+from mrcore.storage.inputs.blobs import name_of_bytes, name_of_file, read_piece, unwritten_blob, write_blob
+from mrcore.storage.inputs.mapped import SAMPLED_BYTES, changed, open_input, prefix_checksum, state_of
 from mrcore.storage.inputs.remote_files import find_remote, is_object
 from mrcore.storage.inputs.standard_input import proc_path
 from mrcore.storage.outputs.marked_folder import mark_folder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
     from mrcore.base.ids import Trace
     from mrcore.engine.spec import TaskSpec
@@ -38,6 +48,10 @@ if TYPE_CHECKING:
 
 SHIPPED_BYTES = 64 << 20
 """Input files are sent to workers that cannot see them if their total size is at most this many bytes."""
+BUNDLED_FILE_BYTES = 256 << 10
+"""Input files up to this size share blobs, because each blob costs a round trip and two syncs on the coordinator."""
+BUNDLE_BYTES = 4 << 20
+"""A shared blob takes no more files once it has this size."""
 FETCH_FROM_PERCENT = 50
 """Once this percentage of the map tasks is done, reduce tasks may take spare slots and start fetching."""
 
@@ -146,7 +160,7 @@ class TaskPacker:
         paths = {context_blob.name: context_path, tasks_blob.name: tasks_path}
         paths |= {blob.name: path for path, blob in self._blobs.items()}
         file_blobs = [TaskBlob(file.blob, file.size) for file in files]
-        file_blobs += [TaskBlob(input_file.blob, input_file.size) for input_file in context.inputs if input_file.blob]
+        file_blobs += [TaskBlob(file.blob, file.blob_size) for file in context.inputs if file.blob]
         file_blobs += [TaskBlob(module.blob, module.size) for module in modules]
         file_blobs += [attachments_blob] if attachments_blob else []
         if runs is not None:
@@ -217,20 +231,27 @@ class TaskPacker:
                 state = state or state_of(os.stat(absolute_path))
             local_files[path] = absolute_path, state.size, state.mtime_ns
         newest = {*heapq.nlargest(FILES_MAX, local_files, key=lambda path: local_files[path][2])}
-        is_small = sum(size for _, size, _ in local_files.values()) <= SHIPPED_BYTES
-        return tuple(remote_inputs) + tuple(
-            [
-                SentInput(
-                    path,
-                    absolute_path,
-                    size,
-                    mtime_ns,
-                    self._blob_of(os.path.realpath(absolute_path), size).name if is_small else "",
-                    checksum=_checksum(path, size) if path in newest else None,
-                )
-                for path, (absolute_path, size, mtime_ns) in local_files.items()
-            ]
-        )
+        local_inputs = [
+            SentInput(path, absolute_path, size, mtime_ns, checksum=_checksum(path, size) if path in newest else None)
+            for path, (absolute_path, size, mtime_ns) in local_files.items()
+        ]
+        if sum(file.size for file in local_inputs) <= SHIPPED_BYTES:
+            local_inputs = [file for group in _blob_groups(local_inputs) for file in self._with_blob(group)]
+        return (*remote_inputs, *local_inputs)
+
+    def _with_blob(self, files: Sequence[SentInput]) -> list[SentInput]:
+        """Puts input files into one blob, and returns descriptions of them that refer to it."""
+        if len(files) == 1:
+            (file,) = files
+            return [replace(file, blob=self._blob_of(os.path.realpath(file.place), file.size).name)]
+        bundle, path = self._write(b"".join([_read_input(file) for file in files]))
+        self._blobs[path] = bundle
+        bundled_files = []
+        offset = 0
+        for file in files:
+            bundled_files.append(replace(file, blob=bundle.name, position=BundlePosition(offset, bundle.size)))
+            offset += file.size
+        return bundled_files
 
     def _blob_of(self, path: bytes, size: int | None = None) -> TaskBlob:
         """Returns the name and size of the blob for a file, or for its first ``size`` bytes."""
@@ -258,6 +279,33 @@ class TaskPacker:
                 os.unlink(path)
         self._temporary_files.clear()
         self._marked = None
+
+
+def _blob_groups(files: Sequence[SentInput]) -> Iterator[list[SentInput]]:
+    """Yields the files of each blob: a large file alone, or a bundle of small ones."""
+    bundle = list[SentInput]()
+    bundle_size = 0
+    for file in files:
+        if file.size > BUNDLED_FILE_BYTES:
+            yield [file]
+            continue
+        bundle.append(file)
+        bundle_size += file.size
+        if bundle_size >= BUNDLE_BYTES:
+            yield bundle
+            bundle = []
+            bundle_size = 0
+    if bundle:
+        yield bundle
+
+
+def _read_input(file: SentInput) -> bytes:
+    """Returns a file's contents up to its planned size. Raises InputError if it has shrunk."""
+    with reading(file.path):
+        data = read_piece(os.path.realpath(file.place), 0, file.size)
+    if len(data) != file.size:
+        raise changed(file.path)
+    return data
 
 
 def _checksum(path: bytes, size: int) -> int:

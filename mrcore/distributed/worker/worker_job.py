@@ -20,6 +20,7 @@ from mrcore.distributed.driver.job_runs import shown_attempt
 from mrcore.distributed.sent_modules import place_modules
 from mrcore.distributed.sent_tasks import local_input_state, localize_span, uploaded_input_name
 from mrcore.distributed.worker.attempt_times import AttemptTimes
+from mrcore.distributed.worker.bundled_inputs import BundledInputs
 from mrcore.distributed.worker.removal import remove_counted
 from mrcore.distributed.worker.waiting_attempt import WaitingAttempt, missing_in
 from mrcore.engine.environment import slice_name, traceparent_of, worker_copy_name
@@ -43,6 +44,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.distributed.members.locations import Locations
+    from mrcore.distributed.sent_tasks import SentInput
     from mrcore.distributed.worker.job_attempts import JobAttempts
     from mrcore.distributed.worker.place import Place
     from mrcore.distributed.worker.step_contexts import IndexedStepContext
@@ -80,6 +82,7 @@ class JobHere:
         self._unpacked = ""  # the name of the attachments blob that was last unpacked
         self._sources: dict[str, str] = {}  # the variable with the job's message sources
         self._sources_blob = ""
+        self._bundled_inputs = BundledInputs(folder, place.blobs, place.disk)
         self._waiting: dict[AttemptId, WaitingAttempt] = {}
         self._times: dict[AttemptId, AttemptTimes] = {}  # for every attempt that has not ended
         self._contexts: dict[AttemptId, IndexedStepContext] = {}
@@ -201,6 +204,7 @@ class JobHere:
         if self._attempts is not None:
             self._attempts.close()
             self._attempts = None
+        self._bundled_inputs.remove_all()
 
     # ---- the driver's files ---------------------------------------------------------------------
 
@@ -238,11 +242,9 @@ class JobHere:
         input_files = [
             context.inputs.get(path) for path in dict.fromkeys(span.path for span in inputs_of(waiting.spec))
         ]
-        needed_blobs += [
-            (uploaded_input_name(file), file.blob, file.size)
-            for file in input_files
-            if file and file.blob and not local_input_state(file)
-        ]
+        uploaded = [file for file in input_files if file and file.blob and not local_input_state(file)]
+        needed_blobs += [(uploaded_input_name(file), file.blob, file.size) for file in uploaded if not file.position]
+        self._request_bundles(waiting, [file for file in uploaded if file.position])
         needed_blobs += [(b"", module.blob, module.size) for module in context.modules if not module.is_here]
         needed_blobs += [(b"", *context.attachments)] if context.attachments else []
         waiting.blobs += len(needed_blobs)
@@ -266,6 +268,21 @@ class JobHere:
             finish_context()
         else:
             self._place.parts.seek(remote_references, finish_context)
+
+    def _request_bundles(self, waiting: WaitingAttempt, files: Sequence[SentInput]) -> None:
+        """Requests the blobs in which the driver has bundled small input files."""
+        attempt = waiting.start.attempt
+        waiting.blobs += len(files)
+        self._place.blobs.pin(os.fsdecode(self.folder), [file.blob for file in files])
+        for file in files:
+            on_downloaded = functools.partial(self._on_bundle_downloaded, file=file)
+            self._place.puller.request_blob(
+                file.blob, file.blob_size, functools.partial(self._advance_attempt, attempt, on_downloaded)
+            )
+
+    def _on_bundle_downloaded(self, attempt: AttemptId, *, file: SentInput) -> None:
+        self._bundled_inputs.extract(file)
+        self._on_blob_downloaded(attempt, name=b"", blob="")
 
     def _on_sources_downloaded(self, attempt: AttemptId, blob: str, error: MrcoreError | None) -> None:
         """Stores the downloaded settings of the job's message sources as an environment variable for its processes.

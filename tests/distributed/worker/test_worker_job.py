@@ -26,7 +26,7 @@ PATH = b"/no/such/file"
 class Machine:
     """A worker's folder, and a coordinator that has some blobs."""
 
-    def __init__(self, folder, loop=None, make_attempts=None):
+    def __init__(self, folder, loop=None, make_attempts=None, disk=None):
         self.folder = folder
         self.said = []
         self.asked = []
@@ -36,7 +36,7 @@ class Machine:
         self.there = BlobStore(os.fsencode(folder / "there"), 1 << 30)
         blobs = BlobStore(os.fsencode(folder / "here"), 1 << 30)
         self.puller = BlobPuller(blobs, self.asked.append)
-        place = Place(blobs, StepContextCache(blobs), self.puller, None, 1 << 20, loop, None, self.notes.append)
+        place = Place(blobs, StepContextCache(blobs), self.puller, disk, 1 << 20, loop, None, self.notes.append)
         self.job = JobHere(os.fsencode(folder / "job"), place, make_attempts, self.said.append)
 
     def start(self, task, attempt=ATTEMPT, inputs=()):
@@ -60,11 +60,13 @@ def context_with(**fields):
         context_with(inputs=7),
         context_with(inputs=[(PATH, PATH, 5, 5, "../../escaped")]),
         context_with(inputs=[(PATH, PATH, -5, 5, "a" * 64)]),
+        context_with(inputs=[(PATH, PATH, 5, 5, name_of_bytes(b"bundle"), b"", None, (2, 6))]),
     ],
-    ids=["no msgpack", "other types", "a blob elsewhere", "a size below 0"],
+    ids=["no msgpack", "other types", "a blob elsewhere", "a size below 0", "a file beyond its bundle"],
 )
 def test_an_invalid_context_fails_its_attempt(tmp_path, context):
     machine = Machine(tmp_path)
+    machine.there.put(name_of_bytes(b"bundle"), b"bundle")
     machine.there.put(name := name_of_bytes(context), context)
     machine.start(task_with((name, len(context)), encode_spec(counting(0, Span(PATH, 0, 5, 5)))))
     (end,) = machine.said
