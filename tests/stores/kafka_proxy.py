@@ -33,7 +33,7 @@ ADD_PARTITIONS_TO_TXN = 24
 ADD_OFFSETS_TO_TXN = 25
 END_TXN = 26
 TXN_OFFSET_COMMIT = 28
-WAIT_S = 60
+WAIT_S = 300  # a fault may restart the broker, which takes over a minute on a busy machine
 
 
 class Fault:

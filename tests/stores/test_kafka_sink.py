@@ -222,11 +222,11 @@ def test_a_stream_writes_to_kafka_beside_other_sinks(numbers, kafka, tmp_path):
 
 def test_the_last_message_of_a_key_has_its_updated_result(numbers, kafka):
     counts = numbers.rows().group_by("user").agg(rows=mr.count()).changes(every="10ms")
-    for _ in range(2):
+    for total in (2, 4):
         numbers.append(14)
         sink = counts.write_kafka(kafka.brokers, numbers.topic, key="user", run=False)
         stream = mr.submit([sink], state=numbers.state)
-        stream.cut()
+        wait_until(lambda total=total: any(row["rows"] == total for row in kafka.rows(numbers.topic)))
         stream.stop()
     updates = [json.loads(one.value())["rows"] for one in kafka.messages(numbers.topic) if one.key() == b"u3"]
     assert updates == [2, 4]
