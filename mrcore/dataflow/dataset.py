@@ -833,7 +833,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                   begins with ``(?a)``, or has an escape such as ``\xc3``, matches the bytes instead.
             lower: convert words to lower case. The ``unicode`` tokenizer, and a pattern that matches str, convert all
                 letters. The other tokenizers convert only ``A-Z``. The Turkish ``İ`` becomes ``i``; pass
-                ``lower="keep-dotted-i"`` to treat that letter as mrcore 0.11.0 did.
+                ``lower="keep-dotted-i"`` to treat that letter as mrcore 0.11.0 did. A pattern is matched against the
+                converted line, so write it in lower case.
             stop_words: words to drop, as str or bytes; or ``"english"`` for a short list of function words. With
                 ``lower`` they are lowercased like the text; without it, case matters.
 

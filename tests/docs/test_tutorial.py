@@ -183,7 +183,7 @@ class TutorialReader(Reader):
             _, errors = driver.communicate()
         assert driver.returncode in (-signal.SIGINT, 128 + signal.SIGINT), errors
         assert errors.endswith(self.take("mrcore: interrupted").text)
-        assert [path.name for path in (self.here / "resumed").iterdir()] == ["_work"]
+        assert [path.name for path in (self.here / "typos2").iterdir()] == ["_work"]
 
         header, row = self.sh(self.take("mrcore run").text).splitlines()[-2:]
         assert header.split() == self.take("phase").text.splitlines()[0].split()
@@ -193,8 +193,8 @@ class TutorialReader(Reader):
             assert int(first_phase["tasks"]) - int(first_phase["committed"]) >= tasks_before_interrupt
         else:  # a phase is not listed if all its tasks were reused, like the only map task of a small corpus
             assert (first_phase["phase"], tasks_before_interrupt) == ("reduce", 1)
-        assert self.sh(self.take("cat resumed/").text) == self.take("identical").text
-        assert self.parts("resumed") == self.parts("typos")
+        assert self.sh(self.take("cat typos2/").text) == self.take("identical").text
+        assert self.parts("typos2") == self.parts("typos")
 
     def benchmark(self) -> None:
         printed = self.sh(self.take("mrcore bench").text)

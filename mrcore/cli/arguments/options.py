@@ -59,7 +59,11 @@ def add_keys(parser: Parser) -> argparse._ActionsContainer:
         help="how to split words: whitespace (default), ascii (runs of [A-Za-z0-9_]), unicode (runs of letters, marks "
         "and numbers) or regex:PATTERN (re.findall on each line)",
     )
-    common.add_argument("--lower", action="store_true", help="lowercase A-Z, or all letters with the unicode tokenizer")
+    common.add_argument(
+        "--lower",
+        action="store_true",
+        help="lowercase each line before tokenizing: A-Z, or all letters with the unicode tokenizer or regex:(?u)",
+    )
     common.add_argument(
         "--stop-words",
         metavar="FILE",

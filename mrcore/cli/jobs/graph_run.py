@@ -341,7 +341,7 @@ def _print_statistics(result: JobResult, tokens: str) -> None:
     times = ", ".join([f"{name} {seconds.get(name, 0):.3f}" for name in phases])
     network = ""
     if "network_to_driver" in result.used:
-        network = f", {result.used['network_between_workers']:,} bytes between workers"
+        network = f" on the driver, {result.used['network_between_workers']:,} bytes between workers"
     write_note(
         f"mrcore: {input_count}, {counters['records_out']:,} lines; {counters['bytes_in']:,} bytes in "
         f"{seconds['total']:.3f} s ({rate:,.1f} MB/s): {times}; {counters['spills']:,} spills, "
