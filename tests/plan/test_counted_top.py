@@ -33,7 +33,8 @@ def test_a_column_of_numbers_gets_the_note_and_stays_native(tmp_path, capsys):
     (tmp_path / "a.csv").write_text("k,v\na,1\na,7\n")
     rows = mr.read_csv(tmp_path / "a.csv")
     assert "write top_k(n, by='v') on the rows" in note_of(rows.field("v"), capsys)
-    assert rows.field("v").top(1).explain() == rows.field("v").count().top(1).explain()
+    executor = mr.Local(1, memory="1GiB")  # the default budget, which the plan shows, changes with the free memory
+    assert rows.field("v").top(1).explain(executor) == rows.field("v").count().top(1).explain(executor)
     capsys.readouterr()
     assert note_of(rows.field("k"), capsys) == ""
 
