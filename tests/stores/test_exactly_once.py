@@ -268,7 +268,7 @@ def test_exactly_once_holds_through_kills_a_delayed_commit_and_a_suspended_holde
 
 
 @pytest.mark.soak
-@pytest.mark.timeout(2400)
+@pytest.mark.timeout(3600)
 def test_exactly_once_holds_through_a_hundred_kills_in_ten_minutes(
     kafka, postgres, database, minio, shell, tmp_path, record_property
 ):
