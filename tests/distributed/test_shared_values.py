@@ -89,7 +89,10 @@ class Measuring(Inline):
         for number, spec in enumerate(specs):
             assert decode_with_values(decode_task(read_task(tasks, number)).spec, values) == spec
         self.held = max(self.held, len(pickle.dumps(specs)) / len(specs))  # a pickle has a shared object once
-        self.submitted = max(self.submitted, (len(tasks) + len(context)) / len(specs))
+        # The context describes each input. A join has one task more than it has inputs, so a task's share of the
+        # context would rise from 12/13 to 36/37 of a description, whose size depends on the temporary folder's path.
+        context_share = len(context) / (len(decode_context(context).inputs) or len(specs))
+        self.submitted = max(self.submitted, len(tasks) / len(specs) + context_share)
         self.files_read = max(self.files_read, len(needs_of(specs[0])))
 
 
