@@ -116,7 +116,8 @@ mr.read_csv("a").flatMap  # type: ignore[attr-defined]
 
 OF_THE_READER = ("Journal", "Ledger", "MyStore")
 """Classes that examples of the reference leave to the reader."""
-BEFORE_FRAGMENT = "import dask_jobqueue\nimport mrcore as mr\nrows = mr.read_csv('a')\n"
+BEFORE_FRAGMENT = "import dask_jobqueue.slurm as dask_jobqueue\nimport mrcore as mr\nrows = mr.read_csv('a')\n"
+"""dask-jobqueue documents ``dask_jobqueue.SLURMCluster``, but exports it to type checkers only from its submodule."""
 
 
 def programs() -> dict[str, str]:
