@@ -2,10 +2,14 @@
 """Measures all published figures, writes the results file, and generates the tables and charts of the manual from it.
 
     benchmarks/measure_all.py [--data DIR]      everything
-    benchmarks/measure_all.py NAME...           these again, keeping the other results of this version and machine
+    benchmarks/measure_all.py --resume          what an interrupted or failed run of everything has left
+    benchmarks/measure_all.py NAME...           only these
 
 It installs mrcore from this checkout and the peers into environments below DIR, and makes the inputs there. The machine
 must be otherwise idle. A measurement that fails does not stop the others; the exit status is then 1.
+
+Each result is saved as soon as it is measured, and replaces the earlier one. In the tables, a footnote marks the
+results that are older than the last run of everything, or that come from another machine or version.
 """
 
 from __future__ import annotations
@@ -20,7 +24,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -48,19 +52,26 @@ def main() -> int:
             print(f"{measurement.name:20} {command_of(measurement)}")
         return 0
 
-    chosen = [known[name] for name in options.names or known]
     workspace = Workspace(options.data, Path(sys.executable) if options.installed else None)
     if not options.installed:
         # The environment outlives a change of the checkout, so mrcore is installed again.
         workspace.run(PYTHON, "-m", "pip", "install", "--quiet", "--no-deps", ROOT)
+    setting = json.loads(workspace.output_of(PYTHON, "-P", "-c", DESCRIBE))
+    results = load(options.results) if options.results.exists() else Results(setting)
+    if options.names:
+        chosen = [known[name] for name in options.names]
+    elif options.resume:
+        chosen = remaining_measurements(known.values(), results, setting)
+    else:
+        results.start_run(setting)
+        chosen = list(known.values())
+
     for measurement in chosen:
         for resource in measurement.resources():
             workspace.provide(resource)
     if options.prepare:
         return 0
 
-    setting = json.loads(workspace.output_of(PYTHON, "-P", "-c", DESCRIBE))
-    results = earlier_results(options.results, setting, chosen) if options.names else Results(setting)
     failed = measure_each(chosen, TABLES, workspace, setting, results, options.results)
     if failed:
         print(f"failed: {' '.join(failed)}: repeat these by their names", file=sys.stderr)
@@ -75,6 +86,7 @@ def parse_options() -> argparse.Namespace:
     add = parser.add_argument
     add("names", nargs="*", metavar="NAME", help="measurements (default: all)")
     add("--list", action="store_true", help="print the name and the command of each measurement")
+    add("--resume", action="store_true", help="continue the last run of all measurements")
     add("--prepare", action="store_true", help="only make the environments and the inputs")
     add("--installed", action="store_true", help="use mrcore and the peers as this Python has them")
     add("--data", type=Path, metavar="DIR", default=ROOT / "corpora", help="keeps them (default: corpora/)")
@@ -82,24 +94,25 @@ def parse_options() -> argparse.Namespace:
     options = parser.parse_args()
     if unknown := [name for name in options.names if name not in measurements_of(TABLES)]:
         parser.error(f"no measurement is called {', '.join(unknown)}: --list names them")
+    if options.names and options.resume:
+        parser.error("--resume chooses the measurements itself: leave out either the names or --resume")
     return options
 
 
-def earlier_results(path: Path, setting: dict[str, Any], chosen: Sequence[Measurement]) -> Results:
-    """Returns the results to which some measurements are added.
+def remaining_measurements(
+    measurements: Iterable[Measurement], results: Results, setting: dict[str, Any]
+) -> list[Measurement]:
+    """Returns the measurements that the last run of all measurements has not taken.
 
     Raises:
-        SystemExit: they are of another version or machine, and not all of the measurements are additions.
+        SystemExit: that run was on another machine or of another version.
     """
-    if not path.exists():
-        return Results(setting)
-    results = load(path)
-    if results.setting != setting and not all(measurement.is_addition for measurement in chosen):
+    if results.setting != setting:
         raise SystemExit(
-            f"{path} was measured with {results.setting}, but this is {setting}: "
-            "measure everything by naming no measurement, or name another file with --results"
+            f"the last run was measured with {results.setting}, but this is {setting}: "
+            "start a new run by leaving out --resume, or name the measurements to take"
         )
-    return results
+    return [measurement for measurement in measurements if not results.is_of_last_run(measurement.name)]
 
 
 def measure_each(

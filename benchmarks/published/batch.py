@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import zipfile
-from dataclasses import replace
 from pathlib import Path
 
 from published.rows import ByFormat, Compared, Figure, Measurement, Row, Suite
@@ -83,6 +82,7 @@ def alone(job: str) -> Measurement:
 ZIPF = against_fastest("zipf-1g")
 LINUX = against_fastest("linux-1g")
 SORT = against_fastest("sort-1g")
+SORT_LINUX = against_fastest("sort-linux", pairs=3)
 SORT_SPILLING = against("sort-5g-1g", "duckdb", 2, "--touch", "12")
 GROUP_CSV = against_fastest("group-csv-100m", TABLE_ENGINES)
 GROUP_JSON = against_fastest("group-jsonl-100m", TABLE_ENGINES)
@@ -90,15 +90,13 @@ GROUP_PARQUET = against("group-parquet-100m", TABLE_ENGINES, 5)
 JOIN_SPILLING = against("db-joins", "duckdb", 2, "--questions", "j5", name="join-300mb", memory="300MB")
 GROUPINGS_PARQUET = against("db-benchmark-parquet", TABLE_ENGINES, 2, "--touch", "1")
 _STARTED = ("--touch", "0.5", "--started", "3")
-TPCH = replace(against("tpch", TABLE_ENGINES, 2, *_STARTED), is_addition=True)
-TPCH_REUSE = replace(against("tpch-reuse", TABLE_ENGINES, 1, *_STARTED), is_addition=True)
+TPCH = against("tpch", TABLE_ENGINES, 2, *_STARTED)
+TPCH_REUSE = against("tpch-reuse", TABLE_ENGINES, 1, *_STARTED)
 TPCH_10 = against("tpch-10", TABLE_ENGINES, 1, "--touch", "2")
-CLICKBENCH = replace(against("clickbench", TABLE_ENGINES, 2, *_STARTED), is_addition=True)
-PYTHON_COUNT = replace(against_fastest("python-wordcount", "multiprocessing,records", 3), is_addition=True)
-PYTHON_COUNT_OTHERS = replace(
-    against("python-wordcount", "dask,pyspark", 2, "--pair-below", "100", name="python-engines"), is_addition=True
-)
-PYTHON_GROUPS = replace(against("python-groupby", "records", 3), is_addition=True)
+CLICKBENCH = against("clickbench", TABLE_ENGINES, 2, *_STARTED)
+PYTHON_COUNT = against_fastest("python-wordcount", "multiprocessing,records", 3)
+PYTHON_COUNT_OTHERS = against("python-wordcount", "dask,pyspark", 2, "--pair-below", "100", name="python-engines")
+PYTHON_GROUPS = against("python-groupby", "records", 3)
 STARTUP = alone("startup")
 MEMORY = alone("memory")
 
@@ -113,17 +111,15 @@ TEXT_VERBS = Measurement(
     "jobs/bench_text.py",
     [TRANSLATIONS / "manuals", "--rounds", "1"],
     programs={"GNU sort": ["sort", "--version"]},
-    is_addition=True,
 )
 REAL_WORDS = Measurement(
-    "real-words", "jobs/bench_text.py", [TRANSLATIONS / "manuals", "--cases", "words/gz=all"], is_addition=True
+    "real-words", "jobs/bench_text.py", [TRANSLATIONS / "manuals", "--cases", "words/txt=all", "words/gz=all"]
 )
-_FUNCTION_CASES = ("wordcount", "wordcount-combiner", "cleaned-words", "fields", "join", "pagerank")
+_FUNCTION_CASES = ("wordcount", "wordcount-combiner", "cleaned-words", "untranslated", "fields", "join", "pagerank")
 FUNCTIONS = Measurement(
     "functions",
     "jobs/bench_functions.py",
     ["--text", TRANSLATIONS / "manuals/txt", "--cases", *_FUNCTION_CASES],
-    is_addition=True,
 )
 LOG = Measurement("log", "jobs/bench_log.py")
 PAIRS = Measurement("pairs", "jobs/bench_pairs.py", ["--mib", "32", "--libraries", "mrcore", "multiprocessing"])
@@ -136,8 +132,10 @@ STREAMING = Measurement(
 SCALING = Measurement("scaling", "peers/scaling.py", ["zipf", "sort", "groups", "--touch", "4"])
 _SERIAL_JOBS = {
     "zipf": "word count",
+    "gzip": "word count, 64 `.jsonl.gz` files",
+    "python": "word count by a translated Python mapper",
     "sort": "sort",
-    "groups": "100,000 groups of CSV",
+    "groups": "groups of CSV, 100,000 text keys",
     "dedup": "exact dedup, 64 files",
     "near": "near dedup, 64 files",
     "dedup_file": "exact dedup, one file",
@@ -147,10 +145,9 @@ SERIAL = Measurement(
     "serial-share",
     "peers/scaling.py",
     [*_SERIAL_JOBS, "--mib", "3815", "--workers", "64", "--runs", "1", "--touch", "6"],
-    is_addition=True,
 )
-METHODS = Measurement("methods", "tables/bench_tables.py", is_addition=True)
-FRAMES = Measurement("frames", "tables/bench_frames.py", is_addition=True)
+METHODS = Measurement("methods", "tables/bench_tables.py")
+FRAMES = Measurement("frames", "tables/bench_frames.py")
 
 _LONG = [DOCUMENTS / "long", "--python", CORPUS_PEERS]
 _SHORT = [DOCUMENTS / "short", "--python", CORPUS_PEERS]
@@ -173,9 +170,10 @@ _METHOD_GROUPS = {
 
 TABLES: dict[str, list[Row]] = {
     "text": [
-        Compared("word count, 1 GiB, 300,000 distinct words", ZIPF),
+        Compared("word count, 140 MB of real text in many scripts", REAL_WORDS, "words/txt"),
+        Compared("the same from `.jsonl.gz`", REAL_WORDS, "words/gz"),
         Compared("word count, 1 GiB of kernel source", LINUX),
-        Compared("word count, 140 MB in many scripts, from `.jsonl.gz`", REAL_WORDS, "words/gz"),
+        Compared("word count, 1 GiB of synthetic text, 300,000 distinct words", ZIPF),
         Compared("word count, 512 MiB of distinct tokens", against("distinct-512m", "chdb", 5)),
         Compared("the same in 128 MiB; chdb has no limit", against("distinct-512m-128m", "chdb", 3)),
         Compared("bigrams, 256 MiB", against_fastest("bigrams-256m", pairs=3)),
@@ -196,6 +194,7 @@ TABLES: dict[str, list[Row]] = {
         ByFormat("exact `dedup`", TEXT_VERBS, "dedup"),
     ],
     "sort": [
+        Compared("1 GiB of kernel source", SORT_LINUX),
         Compared("1 GB of random lines", SORT),
         Compared("the same", against("sort-1g", "gnu", 3, name="sort-1g-gnu")),
         Compared("512 MiB of kernel source, `-k2,2n`", against("sort-key", "gnu", 3)),
@@ -212,10 +211,10 @@ TABLES: dict[str, list[Row]] = {
         Compared("a rare literal in 100 gzip files", GREP, "gzip/rare literal"),
     ],
     "groups": [
-        Compared("5 million rows of CSV", against_fastest("group-csv-5m", TABLE_ENGINES)),
-        Compared("100 million rows of CSV", GROUP_CSV),
-        Compared("100 million JSON lines", GROUP_JSON),
-        Compared("20 million JSON lines in gzip", against_fastest("group-jsonl-gz", TABLE_ENGINES, 3)),
+        Compared("5 million rows of CSV, text keys", against_fastest("group-csv-5m", TABLE_ENGINES)),
+        Compared("100 million rows of CSV, text keys", GROUP_CSV),
+        Compared("100 million JSON lines, integer keys", GROUP_JSON),
+        Compared("20 million JSON lines in gzip, integer keys", against_fastest("group-jsonl-gz", TABLE_ENGINES, 3)),
         Compared("100 million rows of Parquet", GROUP_PARQUET),
         Compared("join of two 10-million-row tables in 300 MB", JOIN_SPILLING),
         Compared("PageRank, 10 million edges, ten rounds", against("pagerank", TABLE_ENGINES, 3)),
@@ -250,7 +249,9 @@ TABLES: dict[str, list[Row]] = {
         Suite("all, with a nested column carried along", METHODS, "Polars", "nested/"),
     ],
     "python": [
-        Compared("word count by `yield word, 1`, 256 MiB", PYTHON_COUNT),
+        Compared("word count by `yield word, 1`, 140 MB of real text", FUNCTIONS, "wordcount", "multiprocessing"),
+        Compared("the same with `casefold()`, in the interpreter", FUNCTIONS, "untranslated", "multiprocessing"),
+        Compared("word count by `yield word, 1`, 256 MiB of synthetic text", PYTHON_COUNT),
         Compared("the same", PYTHON_COUNT_OTHERS, peer="Dask"),
         Compared("the same", PYTHON_COUNT_OTHERS, peer="PySpark"),
         Compared("all values by key, 20 million pairs", PYTHON_GROUPS),
@@ -261,7 +262,7 @@ TABLES: dict[str, list[Row]] = {
         Compared("`reduce(f)`", PAIRS, "reduce"),
     ],
     "functions": [
-        Compared("the textbook word count", FUNCTIONS, "wordcount", quantity="cpu_s"),
+        Compared("the textbook word count", FUNCTIONS, "wordcount", "plain loop", "cpu_s"),
         Compared("the same with a Python combiner", FUNCTIONS, "wordcount-combiner", quantity="cpu_s"),
         Compared("words in lower case, without punctuation", FUNCTIONS, "cleaned-words", quantity="cpu_s"),
         Compared("sums of a field in an access log", FUNCTIONS, "fields", quantity="cpu_s"),
@@ -277,7 +278,7 @@ TABLES: dict[str, list[Row]] = {
     "corpus": [
         Compared(title, measurement, case, quantity="cpu_s")
         for title, measurement, case in [
-            ("crawl to token shards, with start-up", CRAWL_STEPS, "whole"),
+            ("WET files to token shards, with start-up", CRAWL_STEPS, "whole"),
             ("`extract` of WET", CRAWL_STEPS, "wet"),
             ("the same; the peer only reads", CRAWL_STEPS, "wet-read"),
             ("`extract` of WARC", CRAWL_STEPS, "html"),

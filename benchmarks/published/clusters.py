@@ -14,10 +14,9 @@ CLUSTER = Measurement(
     "cluster",
     "cluster/bench_jobs.py",
     ["--text", _TEXT, "--tokens", CORPORA / "distinct-512m.txt", "--rounds", "5"],
-    is_addition=True,
 )
 DRIVER_BYTES = Measurement(
-    "driver-bytes", "stores/driver_bytes.py", ["--text", CORPORA / "zipf-256m.txt"], WITH_SERVERS, is_addition=True
+    "driver-bytes", "stores/driver_bytes.py", ["--text", CORPORA / "zipf-256m.txt"], WITH_SERVERS
 )
 REPLICAS = Measurement("replicas", "cluster/bench_replicas.py")
 FAULTS = Measurement("faults", "faults/bench_faults.py", ["--text", _TEXT])

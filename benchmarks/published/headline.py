@@ -6,32 +6,32 @@ from published import batch, streams
 from published.charts import Chart
 from published.rows import Compared, Row, Suite
 
-_WORD_COUNT = Compared("word count, 1 GiB", batch.ZIPF)
-_REAL_WORDS = Compared("word count, 140 MB in many scripts, from `.jsonl.gz`", batch.REAL_WORDS, "words/gz")
-_SORT = Compared("sort, 1 GB of lines", batch.SORT)
-_GROUP_CSV = Compared("group 100 million rows of CSV", batch.GROUP_CSV)
+_REAL_WORDS = Compared("word count, 140 MB of real text in many scripts", batch.REAL_WORDS, "words/txt")
+_GZIP_WORDS = Compared("word count, that text in `.jsonl.gz`", batch.REAL_WORDS, "words/gz")
+_SYNTHETIC_WORDS = Compared("word count, 1 GiB of synthetic text (the best case)", batch.ZIPF)
+_TRANSLATED = Compared("your own word count of real text, run natively", batch.FUNCTIONS, "wordcount")
+_INTERPRETED = Compared("your own word count of real text, run in Python", batch.FUNCTIONS, "untranslated")
+_SORT = Compared("sort, 1 GiB of Linux source", batch.SORT_LINUX)
+_GROUP_CSV = Compared("group 100 million rows of CSV by a text key", batch.GROUP_CSV)
 _GROUP_PARQUET = Compared("group 100 million rows of Parquet", batch.GROUP_PARQUET)
-_CRAWL = Compared("crawl to token shards, CPU time", batch.CRAWL_STEPS, "whole", quantity="cpu_s")
-_PYTHON_COUNT = Compared("word count by a translated Python mapper, 256 MiB", batch.PYTHON_COUNT)
+_CRAWL = Compared("WET files to token shards, CPU time", batch.CRAWL_STEPS, "whole", quantity="cpu_s")
 _GREP = Compared("grep for a rare literal, 1 GiB", batch.GREP, "plain/rare literal")
 _GREP_RE2 = Compared("grep for a pattern that needs RE2, 1 GiB", batch.GREP, "plain/pattern, by RE2")
 
-TABLES: dict[str, list[Row]] = {
-    "headline": [_WORD_COUNT, _REAL_WORDS, _PYTHON_COUNT, _SORT, _GROUP_CSV, _GROUP_PARQUET, _CRAWL, _GREP, _GREP_RE2]
-}
+_MAIN_JOBS = [_REAL_WORDS, _GZIP_WORDS, _SYNTHETIC_WORDS, _TRANSLATED, _INTERPRETED, _SORT]
+
+TABLES: dict[str, list[Row]] = {"headline": [*_MAIN_JOBS, _GROUP_CSV, _GROUP_PARQUET, _CRAWL, _GREP, _GREP_RE2]}
 
 CHARTS = {
     "headline": Chart(
         "mrcore against the fastest peer",
         [
-            _WORD_COUNT,
-            _SORT,
+            *_MAIN_JOBS,
             _GROUP_CSV,
             _GROUP_PARQUET,
             _CRAWL,
             Compared("group 100 million JSON lines", batch.GROUP_JSON),
             Compared("near deduplication, CPU time", batch.LONG, "near", quantity="cpu_s"),
-            _PYTHON_COUNT,
             Compared("stream of CSV, windowed count", streams.WINDOWS, "csv", quantity="net_s"),
             Compared("Kafka into a window, CPU time", streams.KAFKA_IN, "count", quantity="million_cpu_s"),
             _GREP,

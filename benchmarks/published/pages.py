@@ -36,12 +36,8 @@ def table_of(rows: Sequence[Row], results: Results) -> str:
     lines = [f"| {' | '.join(header)} |", "|" + "---|" * len(header)]
     marks: dict[str, str] = {}  # by footnote
     for row in rows:
-        name = row.measurement.name
-        if row.measurement.is_addition and name not in results.comparisons:
-            cells = [row.title, "not measured yet", *["-"] * (len(header) - 2)]
-        else:
-            cells = row.cells(results)
-        if footnote := footnote_of(name, results):
+        cells = row.cells(results)
+        if footnote := footnote_of(row.measurement.name, results):
             cells[0] += " " + marks.setdefault(footnote, "†" * (len(marks) + 1))
         lines.append(f"| {' | '.join(cells)} |")
     return "\n".join([*lines, *[f"\n{mark} {footnote}" for footnote, mark in marks.items()]])
@@ -49,18 +45,22 @@ def table_of(rows: Sequence[Row], results: Results) -> str:
 
 def footnote_of(measurement: str, results: Results) -> str:
     """Returns the setting of a measurement if it is not that of the others; else an empty string."""
-    about = results.measured.get(measurement, {})
-    if "setting" not in about:
+    if results.is_of_last_run(measurement):
         return ""
+    about = results.measured[measurement]
     # Only the first word is compared, because "GNU tools" has the version of "GNU sort".
     peers = {str(comparison.peer).split()[0].lower() for comparison in results.of(measurement)}
-    versions = {name: version for name, version in about["versions"].items() if name.split()[0].lower() in peers}
-    beside = f", beside {_listed(versions)}" if versions else ""
+    other_versions = {
+        name: version
+        for name, version in about["versions"].items()
+        if name.split()[0].lower() in peers and version != results.versions.get(name)
+    }
+    beside = f", beside {_listed(other_versions)}" if other_versions else ""
     return f"Measured separately, {_circumstances(about['date'], about['setting'])}{beside}."
 
 
 def setting_of(results: Results) -> str:
-    date = max(about["date"] for about in results.measured.values() if "setting" not in about)
+    date = max(about["date"] for name, about in results.measured.items() if results.is_of_last_run(name))
     return f"Measured {_circumstances(date, results.setting)}.\nThe peers are {_listed(results.versions)}."
 
 

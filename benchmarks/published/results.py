@@ -56,18 +56,29 @@ class Comparison:
 
 @dataclass(slots=True)
 class Results:
-    """All figures of one release on one machine.
+    """All published figures.
 
     Attributes:
-        setting: the version of mrcore, and the machine.
-        measured: the date, the commit, the command and the duration of each measurement. An addition that was measured
-            with another setting also has its own ``setting`` and ``versions``, which are shown below its rows.
+        setting: the version of mrcore, and the machine, of the last run of all measurements.
+        measured: the date, the commit, the command and the duration of each measurement. One that is older than that
+            run, or was taken with another setting, also has its own ``setting`` and ``versions`` for its footnote.
     """
 
     setting: dict[str, Any]
     versions: dict[str, str] = field(default_factory=dict)
     measured: dict[str, dict[str, Any]] = field(default_factory=dict)
     comparisons: dict[str, list[Comparison]] = field(default_factory=dict)
+
+    def start_run(self, setting: dict[str, Any]) -> None:
+        """Starts a run of all measurements. The earlier results keep their setting until the run replaces them."""
+        for about in self.measured.values():
+            about.setdefault("setting", self.setting)
+            about.setdefault("versions", dict(self.versions))
+        self.setting = setting
+
+    def is_of_last_run(self, measurement: str) -> bool:
+        """Returns whether a measurement has a result that needs no footnote."""
+        return measurement in self.measured and "setting" not in self.measured[measurement]
 
     def of(self, measurement: str, case: str | None = None, peer: str | None = None) -> list[Comparison]:
         """Returns the comparisons of a measurement; with a case or a peer, only theirs."""

@@ -21,8 +21,6 @@ class Measurement:
         script: its path below ``benchmarks/``. It gets ``words``, and then ``--json FILE``.
         variables: what is added to its environment.
         programs: by name, commands that print the version of a peer which is no Python package.
-        is_addition: it is newer than the last run of all measurements. So it may have no result yet, or one of another
-            machine and version, and its rows then say so.
     """
 
     name: str
@@ -30,7 +28,6 @@ class Measurement:
     words: Sequence[Word] = ()
     variables: Mapping[str, Word] = field(default_factory=dict)
     programs: Mapping[str, Sequence[Word]] = field(default_factory=dict)
-    is_addition: bool = False
 
     def resources(self) -> Iterator[Resource]:
         for word in (*self.words, *self.variables.values()):

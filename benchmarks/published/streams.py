@@ -27,7 +27,7 @@ KAFKA_IN = Measurement(
 )
 KAFKA_OUT = Measurement("kafka-out", "streams/kafka_sink.py", variables=WITH_SERVERS)
 POSTGRES = Measurement("postgres", "streams/postgres.py", variables=WITH_SERVERS)
-ALL_CORES = Measurement("stream-cores", "streams/all_cores.py", variables=WITH_SERVERS, is_addition=True)
+ALL_CORES = Measurement("stream-cores", "streams/all_cores.py", variables=WITH_SERVERS)
 
 _SHARE = "{seconds}; the coordinator takes {coordinator_percent} % of {cpu_s} of CPU time"
 _LATENCIES = "median {median_s}, 99th percentile {p99_s}"

@@ -90,23 +90,44 @@ def test_a_negative_time_is_refused(load, tmp_path):
         load("results").read_comparisons(tmp_path / "runs.json", ["cpu_s"])
 
 
-def test_results_of_two_machines_are_not_mixed(load, measured):
-    tables, _, path = measured
-    chosen = [tables["good"][0].measurement]
-    assert list(load("measure_all").earlier_results(path, SETTING, chosen).comparisons) == ["good"]
-    with pytest.raises(SystemExit, match="measure everything"):
-        load("measure_all").earlier_results(path, SETTING | {"cpu": "another"}, chosen)
+def test_a_run_is_not_resumed_on_another_machine(load, measured):
+    _, _, path = measured
+    with pytest.raises(SystemExit, match="leaving out --resume"):
+        load("measure_all").remaining_measurements([], load("results").load(path), SETTING | {"cpu": "another"})
 
 
-def test_an_addition_from_another_machine_gets_a_footnote(load, measured, installed, monkeypatch):
+def test_an_interrupted_run_marks_the_earlier_results_and_resumes_with_them(load, measured, installed):
     tables, _, path = measured
     old_row = tables["good"][0]
-    addition = dataclasses.replace(old_row.measurement, name="added", is_addition=True)
+    first = dataclasses.replace(old_row.measurement, name="first")
+    never_measured = tables["wrong"][0].measurement
+    rows = [load("rows").Compared("new", first), old_row]
+    setting = SETTING | {"mrcore": "2.0"}
+    results = load("results").load(path)
+    results.start_run(setting)
+    load("measure_all").measure_each([first], {"all": rows}, installed, setting, results, path)
+
+    results = load("results").load(path)
+    *_, new_line, old_line, _, footnote = load("pages").table_of(rows, results).splitlines()
+    assert new_line.startswith("| new | 2.00 s") and old_line.startswith("| best † | 2.00 s")
+    assert re.fullmatch(r"† Measured separately, .* mrcore 1\.0, .* Python 3\.", footnote)
+    assert "mrcore 2.0" in load("pages").setting_of(results)
+
+    everything = [first, old_row.measurement, never_measured]
+    remaining = load("measure_all").remaining_measurements(everything, results, setting)
+    assert remaining == [old_row.measurement, never_measured]
+    load("measure_all").measure_each(remaining, tables, installed, setting, results, path)
+    assert "†" not in load("pages").table_of(rows, load("results").load(path))
+
+
+def test_a_result_from_another_machine_gets_a_footnote(load, measured, installed, monkeypatch):
+    tables, _, path = measured
+    old_row = tables["good"][0]
+    addition = dataclasses.replace(old_row.measurement, name="added")
     rows = [old_row, load("rows").Compared("new", addition)]
     setting = SETTING | {"mrcore": "2.0", "cpu": "ARM"}
-    results = load("measure_all").earlier_results(path, setting, [addition])
+    results = load("results").load(path)
     paragraph = load("pages").setting_of(results)
-    assert load("pages").table_of(rows, results).endswith("| new | not measured yet | - | - |")
 
     monkeypatch.setattr(installed, "versions_in", lambda _: {"fast": "2", "unused": "2"})
     load("measure_all").measure_each([addition], {"all": rows}, installed, setting, results, path)
@@ -173,7 +194,7 @@ def test_the_pages_and_charts_are_those_of_the_results(load):
     catalog = load("catalog")
     results = load("results").load(load("results").RESULTS_FILE)
     known = catalog.measurements_of(catalog.TABLES)
-    assert {name for name in known if not known[name].is_addition} <= results.comparisons.keys() <= known.keys()
+    assert results.comparisons.keys() == known.keys()
     for page in load("pages").PAGES:
         is_current = load("pages").filled(page.read_text(), catalog.TABLES, results) == page.read_text()
         assert is_current, f"{page.name} is out of date: run benchmarks/report.py"
