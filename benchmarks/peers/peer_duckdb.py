@@ -45,7 +45,8 @@ TOP_OF_FIELD = (
 )
 
 # ORDER BY holds either way; preserve_insertion_order chooses how COPY writes the rows.
-SORT = dict.fromkeys(("ordered", "insertion-order"), f"select line from {LINES} order by line")
+# DuckDB reads an empty line as null, which it would sort last.
+SORT = dict.fromkeys(("ordered", "insertion-order"), f"select line from {LINES} order by line nulls first")
 
 FORMULATIONS = {
     "sort": SORT,
