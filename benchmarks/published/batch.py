@@ -213,8 +213,8 @@ TABLES: dict[str, list[Row]] = {
     "groups": [
         Compared("5 million rows of CSV, text keys", against_fastest("group-csv-5m", TABLE_ENGINES)),
         Compared("100 million rows of CSV, text keys", GROUP_CSV),
-        Compared("100 million JSON lines, integer keys", GROUP_JSON),
-        Compared("20 million JSON lines in gzip, integer keys", against_fastest("group-jsonl-gz", TABLE_ENGINES, 3)),
+        Compared("100 million JSON lines", GROUP_JSON),
+        Compared("20 million JSON lines in gzip", against_fastest("group-jsonl-gz", TABLE_ENGINES, 3)),
         Compared("100 million rows of Parquet", GROUP_PARQUET),
         Compared("join of two 10-million-row tables in 300 MB", JOIN_SPILLING),
         Compared("PageRank, 10 million edges, ten rounds", against("pagerank", TABLE_ENGINES, 3)),
