@@ -68,7 +68,7 @@ class Chart:
 
         drawn = [ratio for bar in bars for ratio in (bar.ratios if self.has_points else [bar.ratio])]
         lowest = min(*drawn, 1) / 1.3
-        highest = max(drawn) * (1.2 if self.has_points else 9)  # with room for the remarks
+        highest = max(drawn) * (1.2 if self.has_points else 12)  # with room for the remarks
         axes.set_xscale("log")
         ticks = [tick for tick in TICKS if lowest <= tick <= highest]
         axes.set_xticks(ticks, [f"{tick:g}" for tick in ticks])

@@ -7,8 +7,8 @@ from published.charts import Chart
 from published.rows import Compared, Row, Suite
 
 _REAL_WORDS = Compared("word count, 140 MB of real text in many scripts", batch.REAL_WORDS, "words/txt")
-_GZIP_WORDS = Compared("word count, that text in `.jsonl.gz`", batch.REAL_WORDS, "words/gz")
-_SYNTHETIC_WORDS = Compared("word count, 1 GiB of synthetic text (the best case)", batch.ZIPF)
+_GZIP_WORDS = Compared("word count, 140 MB of real text in `.jsonl.gz`", batch.REAL_WORDS, "words/gz")
+_SYNTHETIC_WORDS = Compared("word count, 1 GiB of synthetic text (best case)", batch.ZIPF)
 _TRANSLATED = Compared("your own word count of real text, run natively", batch.FUNCTIONS, "wordcount")
 _INTERPRETED = Compared("your own word count of real text, run in Python", batch.FUNCTIONS, "untranslated")
 _SORT = Compared("sort, 1 GiB of Linux source", batch.SORT_LINUX)
