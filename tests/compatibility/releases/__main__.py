@@ -34,6 +34,7 @@ def parse_arguments():
     add("--cache", required=True, type=Path, metavar="DIR", help="keeps the files, and the earlier release's answers")
     add("--only", choices=["tables", "manuals"], help="compare only these")
     add("--matching", default="", metavar="TEXT", help="compare only the files and pages whose path has this text")
+    add("--exit-zero", action="store_true", help="exit with 0 if the comparison completes, even with differences")
     return parser.parse_args()
 
 
@@ -151,7 +152,7 @@ def main():
         if earlier_version in versions:  # later manuals show what it cannot do
             versions = versions[: versions.index(earlier_version) + 1]
         differing_count += sum(compare_manual(version, options) for version in versions)
-    return 1 if differing_count else 0
+    return 1 if differing_count and not options.exit_zero else 0
 
 
 if __name__ == "__main__":
