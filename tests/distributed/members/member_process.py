@@ -76,7 +76,8 @@ class Process:
         self.own = {}
         me = Self(name, host, (address,))
         self.node = MemberNode(self.loop, me, (server,), lambda text: print(name, text, file=sys.stderr))
-        self.loop.soon(lambda: self.node.learn_keys((b"k" * 32,)))
+        # The tests greet a member only once, so it must have its key before it prints its address.
+        self.loop.call(lambda: self.node.learn_keys((b"k" * 32,)))
         journal = Journal(self.node, f"{prefix}.{name}.journal")
         self.loop.soon(lambda: self.loop.add(journal))
         say(address)
