@@ -25,7 +25,6 @@ CPU_LEAST = 0.98
 WALL_LEAST = 0.95
 DOUBTFUL_LEAST = 0.95
 MORE_PAIRS = 10
-NOTHING = HERE.parent / "faults" / "jobs.py"
 TO_PARQUET = HERE.parent / "corpora" / "to_parquet.py"
 EMPTY_FILES = 1000
 
@@ -45,7 +44,7 @@ JOBS = {  # corpus, arguments before its path
     "python-groupby": ("pairs-282m", ("run", str(HERE / "python_groupby.py"))),
     "python-mean": ("pairs-282m", ("run", f"{HERE / 'python_aggregates.py'}:Mean")),
     "python-sum": ("pairs-282m", ("run", f"{HERE / 'python_aggregates.py'}:Sum")),
-    "empty-tasks": ("", ("run", f"{NOTHING}:Nothing", "--split", "file")),
+    "empty-tasks": ("", ("run", str(HERE / "python_nothing.py"), "--split", "file")),
 }
 
 
