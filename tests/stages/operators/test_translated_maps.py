@@ -32,6 +32,15 @@ class Job(mr.MapReduce):
     def reduce(self, name, amounts, ctx):
         yield name, list(amounts)
 """
+# Workers continue while the journal is synced, so on a slow disk they could finish all tasks before a driver reports
+# its third commit. The last of the eight map tasks therefore waits while the file "hold" exists.
+HOLD_LAST_TASK = b"""
+    def setup(self, ctx):
+        import os, time
+
+        while ctx.task == 7 and os.path.exists("hold"):
+            time.sleep(0.01)
+"""
 
 
 @pytest.fixture(scope="module")
@@ -195,13 +204,15 @@ def test_the_command_reports_fallbacks_and_skips_the_same_records(shell):
 
 @pytest.mark.parametrize("settings", ["01", "10"])
 def test_a_job_resumes_with_the_other_setting(shell, path, settings):
-    shell.write("job.py", JOB)
+    shell.write("job.py", JOB + HOLD_LAST_TASK)
     job = ("run", "job.py", str(path), "--split", "64KiB", "-j", "1", "--json", "-o")
     whole = json.loads(shell.run(*job, "whole").out)
     shell.env["MRCORE_TRANSLATE"] = settings[0]
     how = {"cwd": shell.folder, "env": shell.env}
+    shell.write("hold", b"")
     with start_driver([*job, "out", "--resume"], shell.env["TMPDIR"], 3, signal.SIGINT, **how) as driver:
         driver.communicate()
+    (shell.folder / "hold").unlink()
     shell.env["MRCORE_TRANSLATE"] = settings[1]
     resumed = json.loads(shell.run(*job, "out", "--resume").out)
     assert 0 < resumed["translation"]["records_translated"] < whole["translation"]["records_translated"]
