@@ -145,8 +145,8 @@ def test_exceeding_the_limit_of_bad_records_fails_the_job(shell):
 def test_a_worker_paused_beyond_its_lease_is_killed(shell):
     """It is given up, and killed; what it wrote does not count."""
     write_job(shell, "first('stopped') and os.kill(os.getpid(), signal.SIGSTOP)")
-    with started(shell, *ARGS, "-o", "out") as process:
-        wait_for(lambda: (shell.folder / "stopped").exists())
+    with started(shell, *ARGS, "--quiet", "-o", "out") as process:  # a long job would print a summary
+        wait_for(lambda: any(resources.process_state(pid) == "T" for pid in workers(shell, process)))
         stopped = [pid for pid in workers(shell, process) if resources.process_state(pid) == "T"]
         wait_for(lambda: process.poll() is not None or not os.path.exists(f"/proc/{stopped[0]}"))
         for pid in stopped:
@@ -162,7 +162,7 @@ def test_a_worker_paused_beyond_its_lease_is_killed(shell):
 def test_a_briefly_paused_worker_finishes_its_task(shell):
     write_job(shell, "first('stopped') and os.kill(os.getpid(), signal.SIGSTOP)")
     with started(shell, *ARGS, "-o", "out") as process:
-        wait_for(lambda: (shell.folder / "stopped").exists())
+        wait_for(lambda: any(resources.process_state(pid) == "T" for pid in workers(shell, process)))
         time.sleep(0.2)
         for pid in workers(shell, process):
             os.kill(pid, signal.SIGCONT)

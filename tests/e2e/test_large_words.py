@@ -18,6 +18,9 @@ WAYS = ["mrcore wordcount x", "mrcore wordcount -j 2 --split 3M x", "cat x | mrc
 def test_a_single_huge_word_is_counted(shell, size, how):
     with open(shell.folder / "x", "wb") as file:
         file.truncate(size)  # NULs are a word
+    if size == 1024 * MIB:
+        # A word is only sure to fit in a sixth of a task's memory, and the default depends on the machine.
+        how = how.replace("wordcount", "wordcount -j 2 --memory 16GiB")
     done = shell.sh(f"({how}) | tail -c +{size - 5}", timeout=200)
     assert (done.status, done.out, done.err) == (0, b"\0" * 6 + b"\t1\n", b"")
 
