@@ -181,6 +181,11 @@ class Shell:
             [*prefix, *self.command, *args], cwd=self.folder, env=self.env, start_new_session=True, **how
         )
 
+    def wait_for_stderr(self, process: subprocess.Popen[bytes], timeout: float) -> bytes:
+        """Waits for a started command to end, and returns its standard error without the summary of a long job."""
+        _, err = process.communicate(timeout=timeout)
+        return _without_closing_line(err)
+
     def run(
         self,
         *args: str | bytes,

@@ -145,14 +145,14 @@ def test_exceeding_the_limit_of_bad_records_fails_the_job(shell):
 def test_a_worker_paused_beyond_its_lease_is_killed(shell):
     """It is given up, and killed; what it wrote does not count."""
     write_job(shell, "first('stopped') and os.kill(os.getpid(), signal.SIGSTOP)")
-    with started(shell, *ARGS, "--quiet", "-o", "out") as process:  # a long job would print a summary
+    with started(shell, *ARGS, "-o", "out") as process:
         wait_for(lambda: any(resources.process_state(pid) == "T" for pid in workers(shell, process)))
         stopped = [pid for pid in workers(shell, process) if resources.process_state(pid) == "T"]
         wait_for(lambda: process.poll() is not None or not os.path.exists(f"/proc/{stopped[0]}"))
         for pid in stopped:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGCONT)
-        _, err = process.communicate(timeout=PATIENCE_S)
+        err = shell.wait_for_stderr(process, PATIENCE_S)
     assert (process.returncode, err) == (0, b"")
     assert lines(shell) == expected()
     assert ran(shell) == 1
@@ -166,7 +166,7 @@ def test_a_briefly_paused_worker_finishes_its_task(shell):
         time.sleep(0.2)
         for pid in workers(shell, process):
             os.kill(pid, signal.SIGCONT)
-        _, err = process.communicate(timeout=PATIENCE_S)
+        err = shell.wait_for_stderr(process, PATIENCE_S)
     assert (process.returncode, err) == (0, b"")
     assert lines(shell) == expected()
     assert ran(shell) == 0

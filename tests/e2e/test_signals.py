@@ -118,7 +118,7 @@ def test_a_signal_at_any_moment_leaves_a_consistent_state(shell, text, counted, 
             wait_for(lambda process=process: working(shell) or process.poll() is not None)
             time.sleep(moments.uniform(0, 0.3))
             (os.killpg if turn % 2 else os.kill)(process.pid, number)
-            _, err = process.communicate(timeout=10)
+            err = shell.wait_for_stderr(process, 10)
         assert process.returncode in (0, 128 + number, -number), err
         assert err.count(b"\n") == (process.returncode > 0)
         assert shell.gone()
