@@ -150,6 +150,14 @@ class Done(NamedTuple):
         return True
 
 
+@pytest.fixture(scope="session", autouse=True)
+def _no_closing_line_in_this_process() -> Iterator[None]:
+    """Keeps a command that a test calls in this process from printing a summary because the machine is slow."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("mrcore.cli.jobs.foreground.LONG_JOB_S", float("inf"))
+        yield
+
+
 def _without_closing_line(err: bytes) -> bytes:
     """On a busy machine any job may be long, and end with a line; ``tests/cli/jobs/test_foreground.py`` is about
     that.
