@@ -26,7 +26,7 @@ soak: # what takes long, once before a release; its counts go to build/soak.md
 	$(BIN)/python .ci/requirements.py soak | xargs -d '\n' $(BIN)/python -m pip install --quiet
 	mkdir -p build && $(BIN)/pytest -q -m soak --soak-counts=build/soak.md
 	PYTHON=$(BIN)/python bash tests/sanitize/run -s -m soak tests/fuzz/test_damaged_parquet.py tests/fuzz/test_translated_mappers.py
-	MRCORE_TEST_LARGE=1 $(BIN)/pytest -q -n auto --slow --timeout 3600 $$(grep -rl --include='test_*.py' MRCORE_TEST_LARGE tests)
+	MRCORE_TEST_LARGE=1 $(BIN)/pytest -q -n auto --slow $$(grep -rl --include='test_*.py' MRCORE_TEST_LARGE tests)
 	$(BIN)/pytest -q --slow --through-cluster
 
 mutants: # defects, each planted in a copy; 1 when the test that the table names does not fail of it

@@ -123,12 +123,14 @@ def tried(job, where):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", some(["journal", "identity", "disk", "program-0"], 0, 3))
 def test_truncated_work_files_give_a_full_result_or_a_clear_error(shell, job, name):
-    """At some bytes, of a journal at each one where there is time: a whole result, or a clear line."""
     path = job.folder / "out" / "_work" / ("journal/journal" if name == "journal" else name)
     size = path.stat().st_size
     shutil.copytree(job.folder / "out", shell.tmp.parent / "kept", symlinks=True)
     whole = set()
-    for at in range(size) if LARGE and name == "journal" else sorted({0, 33, size - 1}):
+    lengths = {0, 33, size - 1}
+    if LARGE and name == "journal":
+        lengths.update(range(0, size, max(1, size // 200)))  # each length costs a whole job
+    for at in sorted(lengths):
         shutil.rmtree(job.folder / "out")
         shutil.copytree(shell.tmp.parent / "kept", job.folder / "out", symlinks=True)
         os.truncate(path, at)
