@@ -56,17 +56,18 @@ def footnote_of(measurement: str, results: Results) -> str:
         if name.split()[0].lower() in peers and version != results.versions.get(name)
     }
     beside = f", beside {_listed(other_versions)}" if other_versions else ""
-    return f"Measured separately, {_circumstances(about['date'], about['setting'])}{beside}."
+    return f"Measured separately, on {about['date']} {_circumstances(about['setting'])}{beside}."
 
 
 def setting_of(results: Results) -> str:
-    date = max(about["date"] for name, about in results.measured.items() if results.is_of_last_run(name))
-    return f"Measured {_circumstances(date, results.setting)}.\nThe peers are {_listed(results.versions)}."
+    dates = sorted({about["date"] for name, about in results.measured.items() if results.is_of_last_run(name)})
+    period = f"on {dates[0]}" if len(dates) == 1 else f"from {dates[0]} to {dates[-1]}"
+    return f"Measured {period} {_circumstances(results.setting)}.\nThe peers are {_listed(results.versions)}."
 
 
-def _circumstances(date: str, setting: Mapping[str, Any]) -> str:
+def _circumstances(setting: Mapping[str, Any]) -> str:
     return (
-        f"on {date} with mrcore {setting['mrcore']}, on {setting['cores']} cores of an {setting['cpu']} with "
+        f"with mrcore {setting['mrcore']}, on {setting['cores']} cores of an {setting['cpu']} with "
         f"{setting['memory_gib']} GiB, Linux {setting['kernel']} and Python {setting['python']}"
     )
 

@@ -120,6 +120,15 @@ def test_an_interrupted_run_marks_the_earlier_results_and_resumes_with_them(load
     assert "†" not in load("pages").table_of(rows, load("results").load(path))
 
 
+def test_a_run_over_several_days_names_its_first_and_last_day(load):
+    measured = {"late": {"date": "2027-01-04"}, "older": {"date": "2026-12-31", "setting": SETTING}}
+    results = load("results").Results(SETTING, measured=measured)
+    assert load("pages").setting_of(results).startswith("Measured on 2027-01-04 with mrcore")
+
+    measured["early"] = {"date": "2027-01-03"}
+    assert load("pages").setting_of(results).startswith("Measured from 2027-01-03 to 2027-01-04 with mrcore")
+
+
 def test_a_result_from_another_machine_gets_a_footnote(load, measured, installed, monkeypatch):
     tables, _, path = measured
     old_row = tables["good"][0]
