@@ -42,6 +42,7 @@ JOBS = {  # corpus, arguments before its path
     "parquet-groups": ("rows-20m", GROUPS),
     "python-wordcount": ("zipf-256m", ("run", str(HERE / "python_wordcount.py"))),
     "python-groupby": ("pairs-282m", ("run", str(HERE / "python_groupby.py"))),
+    "python-index": ("tree-25k", ("run", f"{HERE / 'python_index.py'}:Lists")),
     "python-mean": ("pairs-282m", ("run", f"{HERE / 'python_aggregates.py'}:Mean")),
     "python-sum": ("pairs-282m", ("run", f"{HERE / 'python_aggregates.py'}:Sum")),
     "empty-tasks": ("", ("run", str(HERE / "python_nothing.py"), "--split", "file")),
