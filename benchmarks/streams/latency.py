@@ -156,7 +156,7 @@ def _check_counts(out: Path, load: Load) -> None:
 def main() -> None:
     parser = option_parser(__doc__, [*KEYS, TWO_WORKERS])
     parser.add_argument("--rate", type=positive, default=1_000_000, help="events a second, in whole thousands")
-    parser.add_argument("--seconds", type=positive, default=20, help="of the one run; two-workers takes a fifth")
+    parser.add_argument("--seconds", type=positive, default=20, help="of each run; two-workers takes a fifth")
     options = parser.parse_args()
     if options.rate % 1000:
         parser.error(f"--rate must be a multiple of 1000, got {options.rate}")
@@ -168,7 +168,9 @@ def main() -> None:
                 programs = {"mrcore": partial(run, 2), "one worker": partial(run, 1)}
                 report.add_peers(case, in_turns(programs, options.rounds))
             else:
-                report.add(case, [time_windows(Load(options.rate // 1000, KEYS[case], options.seconds), 1, scratch)])
+                # One pause of the machine decides a run's 99th percentile, so the figure is the median of several runs.
+                load = Load(options.rate // 1000, KEYS[case], options.seconds)
+                report.add(case, [time_windows(load, 1, scratch) for _ in range(options.rounds)])
 
 
 if __name__ == "__main__":
