@@ -1,5 +1,6 @@
 """A name of RDDs or bags exists, or its error says what to write; and that code runs on the same dataset."""
 
+import importlib.util
 import itertools
 import json
 import operator
@@ -90,6 +91,8 @@ def test_each_name_exists_or_its_advice_runs(kind):
         message = error_of(lambda: getattr(dataset, name))  # noqa: B023
         assert message.startswith(f"a dataset has no attribute {name!r}: ")
         assert kind == "rows" or "column" not in message, message
+        if "to_pandas()" in message and importlib.util.find_spec("pandas") is None:
+            continue  # the test extra does not install pandas
         try:
             follow(message, name, dataset)
         except Exception as error:
