@@ -47,6 +47,7 @@ class Fault:
         self.api_key = api_key
         self.skip = skip
         self.act = act  # returns whether the request goes on to the broker; if not, the connection ends
+        self.change_response: Callable[[bytes], bytes] | None = None
         self.request = b""
         self.happened = threading.Event()
         self._send = send
@@ -106,6 +107,14 @@ class KafkaProxy(TcpProxy):
 
         return self._add(api_key, skip, act)
 
+    def change_response(self, api_key: int, change: Callable[[bytes], bytes]) -> Fault:
+        """Lets the broker serve a request, and gives the client what a function makes of the response."""
+        fault = Fault(api_key, 0, lambda request: True, self._send)
+        fault.change_response = change
+        with self._faults_lock:
+            self._faults.append(fault)
+        return fault
+
     def relay(self, source: socket.socket, target: socket.socket, *, is_request: bool) -> None:
         if not is_request:
             super().relay(source, target, is_request=False)
@@ -119,6 +128,9 @@ class KafkaProxy(TcpProxy):
                         return
                 finally:
                     fault.happened.set()
+                if fault.change_response is not None:
+                    source.sendall(fault.change_response(self._send(request)))
+                    continue
             target.sendall(request)
 
     def _add(self, api_key: int, skip: int, act: Callable[[bytes], bool]) -> Fault:

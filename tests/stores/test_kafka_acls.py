@@ -75,6 +75,10 @@ def test_a_reader_needs_no_group(kafka, topic, allowing, tmp_path, capfd):
     assert "an ACL is missing: grant this user Read on the group" in capfd.readouterr().err
 
 
+def test_the_doctor_needs_only_the_permissions_of_a_sink(kafka, topic, allowing):
+    assert "streams can write exactly once" in doctor_says(kafka, topic, allowing(OF_A_SINK))
+
+
 @pytest.mark.parametrize("lacking", OF_A_SINK)
 def test_a_sink_names_each_permission_and_continues_with_it(kafka, topic, allowing, tmp_path, lacking):
     config = allowing([permission for permission in OF_A_SINK if permission != lacking])

@@ -201,14 +201,23 @@ def _check_transactions(brokers: Brokers, admin: Client, broker_ids: Sequence[in
     try:
         with producer.errors(f"starting transactions as {TRANSACTIONAL_ID}"):
             producer.raw.init_transactions(ANSWER_S)
-        group = [admin.kafka.ConsumerGroupTopicPartitions(TRANSACTIONAL_ID)]
-        with contextlib.suppress(Unavailable), admin.errors(f"reading the offsets of group {TRANSACTIONAL_ID}"):
-            admin.raw.list_consumer_group_offsets(group, request_timeout=ANSWER_S)[TRANSACTIONAL_ID].result()
+        _check_group_access(brokers)
     except MrcoreError as error:
         text = _too_few_brokers(admin, broker_ids) or str(error)
         yield BrokerFinding("warning", "transactions", f"{text}; or write with --delivery at-least-once")
     else:
         yield BrokerFinding("ok", "transactions", "available, so streams can write exactly once")
+
+
+def _check_group_access(brokers: Brokers) -> None:
+    """Raises AuthenticationError if this user may not read the offsets of the groups in which sinks keep cursors."""
+    consumer = brokers.open_group(TRANSACTIONAL_ID)
+    with (
+        contextlib.closing(consumer.raw),
+        contextlib.suppress(Unavailable),  # a new cluster needs some time to create the topic of offsets
+        consumer.errors(f"reading the offsets of group {TRANSACTIONAL_ID}"),
+    ):
+        consumer.committed(TRANSACTIONAL_ID, ANSWER_S)  # the topic need not exist, since only the group's ACL matters
 
 
 def _too_few_brokers(admin: Client, broker_ids: Sequence[int]) -> str:

@@ -158,6 +158,18 @@ class Brokers:
         }
         return Client(kind, settings)
 
+    def open_group(self, group: str) -> Client:
+        """Returns a new consumer that reads the committed offsets of a group; see :meth:`Client.committed`.
+
+        An admin client could read them too, but librdkafka 2.16 crashes the process if the group's coordinator answers
+        such a client that it is not ready or has moved.
+        """
+        # With read_committed, the broker answers only when the offsets of finished transactions are visible.
+        fixed = {"group.id": group, "isolation.level": "read_committed", "enable.auto.commit": False}
+        # The same config= may serve a consumer of messages too, whose values for these settings do not apply here.
+        config = {name: value for name, value in self.config.items() if name not in fixed}
+        return Brokers(self.address, config).open("Consumer", {}, fixed)
+
 
 class Client:
     """Wraps a confluent-kafka client, and uses its last connection failure to explain errors.
@@ -200,6 +212,22 @@ class Client:
         except self.kafka.KafkaException as exception:
             raise self.error_of(exception.args[0], what) from None
         self._failures.clear()
+
+    def committed(self, topic: str, timeout_s: float) -> Any:
+        """Returns the ``TopicPartition`` that a consumer's group has committed for partition 0 of a topic.
+
+        Raises:
+            KafkaException: the group's offsets cannot be read. An error of the topic is part of the result instead.
+        """
+        try:
+            (commit,) = self.raw.committed([self.kafka.TopicPartition(topic, 0)], timeout_s)
+        except self.kafka.KafkaException:
+            # Without an ACL for the group, the request times out, and only a consumer event has the cause.
+            for event in self.raw.consume(100, 0):
+                if event.error().name() == "GROUP_AUTHORIZATION_FAILED":
+                    raise self.kafka.KafkaException(event.error()) from None
+            raise
+        return commit
 
     def error_of(self, error: Any, what: str) -> MrcoreError:
         """Returns the mrcore error for a ``KafkaError``, which is :class:`mrcore.Unavailable` if a retry may succeed.

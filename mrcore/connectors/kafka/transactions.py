@@ -30,7 +30,7 @@ from typing import Any
 
 import msgspec
 
-from mrcore.connectors.kafka.clients import Brokers, confluent
+from mrcore.connectors.kafka.clients import confluent
 from mrcore.connectors.sinks import SinkCursor
 from mrcore.errors import Unavailable, UsageError
 
@@ -147,22 +147,10 @@ class Transactions:
     def _read_cursor(self) -> SinkCursor | None:
         """Returns the cursor stored as the consumer group's offset for partition 0, or None if there is none."""
         writer = self._writer
-        # With read_committed, the broker answers only when the offsets of finished transactions are visible.
-        fixed = {"group.id": self._name, "isolation.level": "read_committed", "enable.auto.commit": False}
-        # The same config= may serve a consumer too, whose values for these do not concern the sink.
-        config = {name: value for name, value in writer.brokers.config.items() if name not in fixed}
-        consumer = Brokers(writer.brokers.address, config).open("Consumer", {}, fixed)
-        partition = confluent().TopicPartition(writer.topic, 0)
+        consumer = writer.brokers.open_group(self._name)
         with contextlib.closing(consumer.raw), writer.errors():
             self._group_metadata = consumer.raw.consumer_group_metadata()
-            try:
-                (commit,) = consumer.raw.committed([partition], writer.answer_s)
-            except confluent().KafkaException:
-                # Without an ACL for the group, the request times out, and only a consumer event has the cause.
-                for event in consumer.raw.consume(100, 0):
-                    if event.error().name() == "GROUP_AUTHORIZATION_FAILED":
-                        raise confluent().KafkaException(event.error()) from None
-                raise
+            commit = consumer.committed(writer.topic, writer.answer_s)
             if commit.error is not None:
                 raise confluent().KafkaException(commit.error)
         if commit.offset < 0:

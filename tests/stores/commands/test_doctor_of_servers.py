@@ -1,10 +1,18 @@
 """``mrcore doctor`` with the URL of a broker or a database."""
 
+import contextlib
 import socket
+import struct
+
+import pytest
 
 from tests.net.ports import reserved_port
-from tests.stores.kafka_server import PASSWORD
+from tests.stores.kafka_proxy import OFFSET_FETCH, KafkaProxy
+from tests.stores.kafka_server import PASSWORD, WAIT_S
 from tests.stores.tcp_proxy import TcpProxy
+
+COORDINATOR_NOT_AVAILABLE = 15
+NOT_COORDINATOR = 16
 
 
 def findings(shell, status, *words):
@@ -28,6 +36,24 @@ def test_a_healthy_topic_passes_all_checks(shell, clicks):
         "ok transactions",
     ]
     assert lines[3].endswith("2 partitions, 1 replica, up to 6 messages") and lines[4].endswith("kept for 7 d")
+
+
+@pytest.mark.parametrize("error_code", [COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR])
+def test_a_group_coordinator_that_is_not_ready_passes_the_check(shell, kafka, error_code):
+    from confluent_kafka import TopicPartition
+
+    def with_error(response):
+        # From version 8, an OffsetFetch response ends with the group's error code and two empty lists of tagged fields.
+        return response[:-4] + struct.pack(">h", error_code) + response[-2:]
+
+    # The first client that asks for a group's offsets makes the broker create their topic, which can take a while.
+    with contextlib.closing(kafka.consumer()) as consumer:
+        consumer.committed([TopicPartition(kafka.new_topic(), 0)], WAIT_S)
+    with KafkaProxy.of(kafka) as proxy:
+        fault = proxy.change_response(OFFSET_FETCH, with_error)
+        lines = findings(shell, 0, f"kafka://{kafka.proxied_brokers}")
+    assert fault.happened.is_set()
+    assert subjects(lines)[-1] == "ok transactions"
 
 
 def test_topic_settings_that_endanger_replay_get_warnings(shell, kafka):
