@@ -7,16 +7,17 @@ last one are a day ahead, which must change nothing. All have the same time of d
 
 from __future__ import annotations
 
+import contextlib
 import json
 import random
 import subprocess
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from journal_laws import check_journal, read_records
 from lab_machine import Machine
-from lab_room import MRCORE
+from lab_room import HOME, MRCORE
 from network_lab import Lab
 
 from mrcore.scheduler.records import AttemptCharged, OutputLost, Record
@@ -31,12 +32,15 @@ _WORDS = 10
 _SEEDS = 60
 _DAY_S = 86_400
 _DISK_MIB = 200
-_JOB_FILE = """
-import random, time
+_PAUSE_FILE = "pause"
+_JOB_FILE = f"""
+import os, random, time
 from operator import add
 import mrcore as mr
 def sleep(line):
     time.sleep(0.1)
+    while os.path.exists("{HOME}/{_PAUSE_FILE}"):
+        time.sleep(0.01)
     return random.Random(line).choices(range(5000), k=1000)
 def work(line):
     return [sum(random.Random(line).choices(range(5000), k=500_000)) % 5000]
@@ -195,6 +199,18 @@ class LabCluster:
         until(lambda: job.process.poll() is not None or all(self.outputs(machine) > 1 for machine in self.workers))
         assert job.process.poll() is None, f"the job has ended already: {job.process.communicate()}"
         return job
+
+    @contextlib.contextmanager
+    def map_tasks_paused(self) -> Iterator[None]:
+        """Keeps the map tasks of a job from :meth:`submit` from finishing, however long the block takes."""
+        pause_files = [machine.disk / _PAUSE_FILE for machine in self.workers]
+        for pause_file in pause_files:
+            pause_file.touch()
+        try:
+            yield
+        finally:
+            for pause_file in pause_files:
+                pause_file.unlink()
 
     def check(self, job: Job) -> Outcome:
         """Waits for a job, and compares it with one without a cluster."""

@@ -58,7 +58,8 @@ def test_a_task_moves_away_from_a_full_disk(cluster):
     """N18: w1's disk is full. The task moves to another machine, and the job's record has the error."""
     job = cluster.submit()
     full = cluster.workers[0]
-    ballast = full.fill_disk()
+    with cluster.map_tasks_paused():  # on a busy machine, filling the disk takes longer than all map tasks
+        ballast = full.fill_disk()
     assert cluster.check(job) == (1, 0, 1)
     assert any(text.startswith("no space left on w1: work: free some") for text in cluster.last["errors"])
     cluster.restart(full)  # it would get no work for half a minute
