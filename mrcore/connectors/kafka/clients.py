@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import os
 import re
@@ -189,9 +190,12 @@ class Client:
         # The callback must not refer to this object: a cycle would keep the client's threads alive until the next
         # garbage collection.
         self._failures: list[Any] = []
+        self._error_counts = collections.Counter[str]()
         failures = self._failures
+        error_counts = self._error_counts
 
         def note_failure(error: Any) -> None:
+            error_counts[error.name()] += 1
             if error.name() != "_ALL_BROKERS_DOWN":  # it follows, and would hide, the failure that has the cause
                 failures[:] = [error]
 
@@ -203,6 +207,11 @@ class Client:
             raise UsageError(
                 f"invalid Kafka settings: {self._redact(text)}: see librdkafka's list of configuration properties"
             ) from None
+
+    @property
+    def outage_count(self) -> int:
+        """How often the client has reported that it cannot reach any broker. One outage may count several times."""
+        return self._error_counts["_ALL_BROKERS_DOWN"]
 
     @contextlib.contextmanager
     def errors(self, what: str) -> Iterator[None]:

@@ -12,6 +12,7 @@ import msgspec
 
 from mrcore.connectors.kafka.blocking_poll import BlockingPoll
 from mrcore.connectors.kafka.offsets import request_offsets, split_name
+from mrcore.connectors.kafka.topic_ids import TopicIdLookup
 from mrcore.connectors.source_reader import Messages, ReadStatus, SourceReader
 from mrcore.engine.scan.joined_values import JoinedValues, concatenated, joined
 from mrcore.errors import Unavailable
@@ -71,6 +72,7 @@ class _Partition:
         is_caught_up: whether the consumer has found no messages after them.
         end, confirmed_s: the partition's high watermark, and the time at which it was requested.
         blocked_at: the reader's count of reads when this partition last found the buffers full.
+        topic_id: the topic's ID after the last outage, or None if there was none since the partition was assigned.
     """
 
     def __init__(self, name: str, offset: int) -> None:
@@ -84,6 +86,7 @@ class _Partition:
         self.end = math.inf
         self.confirmed_s = 0.0
         self.blocked_at = -1
+        self.topic_id: str | None = None
 
 
 class KafkaReader(SourceReader):
@@ -97,6 +100,9 @@ class KafkaReader(SourceReader):
     The consumer reports the end of a partition only once, and then delivers nothing, just as in an outage. It also
     reports an end when it reaches another producer's open transaction. So the reader confirms the end by requesting the
     high watermark.
+
+    If a topic is recreated during an outage, the consumer continues in the new topic at the old offset. So after an
+    outage, the reader holds its messages back until it knows the topics' IDs; see :meth:`has_other_topic_id`.
     """
 
     def __init__(self, source: KafkaSource, memory: int) -> None:
@@ -125,6 +131,8 @@ class KafkaReader(SourceReader):
         self._failing_s = math.inf  # when these requests started failing
         self._consumed_s = time.monotonic()  # when the consumer last delivered a message or an event
         self._poll: BlockingPoll | None = None
+        self._outage_count = 0  # the consumer's count when the last lookup of topic IDs began
+        self._id_lookup: TopicIdLookup | None = None
         self._has_changed = True
 
     def assign(self, partition: str, offset: int) -> None:
@@ -165,9 +173,11 @@ class KafkaReader(SourceReader):
         while state.is_fetched and state.size < READ_BYTES and self._may_consume_for(state):
             if not self._consume() or state.is_caught_up:
                 break
-        if state.waiting:
+        if state.waiting and self._knows_topic_ids():
             return self._pop_buffered(state)
-        self._confirm_ends()
+        self._confirm_ends()  # it also replaces an admin client that is stuck
+        if state.waiting:
+            return ReadStatus.PENDING
         is_at_end = state.next_offset == state.end or (state.next_offset > state.end and state.is_caught_up)
         is_fresh = self.confirmation_age(partition) <= FRESH_S + self._request_interval_s - END_REQUEST_INTERVAL_S
         return ReadStatus.AT_END if is_at_end and is_fresh else ReadStatus.PENDING
@@ -198,6 +208,10 @@ class KafkaReader(SourceReader):
 
     def confirmation_age(self, partition: str) -> float:
         return time.monotonic() - self._partitions[partition].confirmed_s
+
+    def has_other_topic_id(self, partition: str, expected_id: str) -> bool:
+        """Whether the topic had another ID after the last outage, in which case the caller must drop its messages."""
+        return self._partitions[partition].topic_id not in (None, expected_id)
 
     def close(self) -> None:
         if self._poll is not None:
@@ -309,6 +323,23 @@ class KafkaReader(SourceReader):
             failure = self._consumer.error_of(error, f"reading {place}")
             if not isinstance(failure, Unavailable):  # the consumer retries transient errors itself
                 raise failure
+
+    # ---- outages
+
+    def _knows_topic_ids(self) -> bool:
+        """Whether the topics' IDs have been looked up since the last outage. If not, it continues the lookup."""
+        if self._outage_count != self._consumer.outage_count:
+            self._outage_count = self._consumer.outage_count
+            self._id_lookup = TopicIdLookup(self._source.topics)
+        if self._id_lookup is None:
+            return True
+        topic_ids = self._id_lookup.poll(self._admin)
+        if topic_ids is None:
+            return False
+        self._id_lookup = None
+        for partition in self._partitions.values():
+            partition.topic_id = topic_ids[partition.topic]
+        return True
 
     # ---- the ends of partitions
 

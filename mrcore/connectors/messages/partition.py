@@ -284,7 +284,8 @@ class MessagePartition(PartitionReader["Columns"]):
             raise failure_of(reader, "read" if self._is_assigned else "assign", error) from error
         if result is ReadStatus.PENDING:
             return None
-        if result is ReadStatus.OUT_OF_RANGE:
+        is_recreated = isinstance(reader, KafkaReader) and reader.has_other_topic_id(self._name, self._log_id)
+        if result is ReadStatus.OUT_OF_RANGE or is_recreated:
             self._may_be_out_of_range = True
             return None
         confirmed_s = time.monotonic() - age_s

@@ -60,8 +60,9 @@ def read_kafka(
     - Nested JSON values are written to Parquet as text.
     - Clusters that use PBFT (Byzantine fault tolerance) refuse jobs that read Kafka.
 
-    mrcore detects a recreated topic by checking the topic's ID once a second. If a topic is recreated and refilled
-    between two checks, some of the new messages may be read before the error is raised.
+    mrcore detects a recreated topic by checking the topic's ID once a second, and before it continues after losing the
+    connection to all brokers. If a topic is recreated and refilled between two checks, some of the new messages may be
+    read before the error is raised.
 
     Avro types become column types as follows:
 

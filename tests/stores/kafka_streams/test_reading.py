@@ -137,6 +137,13 @@ def test_offsets_that_expire_under_a_running_stream_are_an_error(kafka, got, sta
     assert got.rows == rows(5)
 
 
+@pytest.fixture
+def late_listing(monkeypatch):
+    """Makes the consumer win the race after an outage: it gets messages before the partitions are listed again."""
+    monkeypatch.setattr("mrcore.connectors.messages.enumerator.LIST_S", 10 * WAIT_S)
+
+
+@pytest.mark.usefixtures("late_listing")
 @pytest.mark.parametrize("is_running", [False, True])
 def test_a_recreated_topic_is_not_read_from_the_old_offset(kafka, got, state, is_running):
     topic = kafka.new_topic()
@@ -155,6 +162,20 @@ def test_a_recreated_topic_is_not_read_from_the_old_offset(kafka, got, state, is
             (stream if is_running else got.start(dataset, state)).wait(WAIT_S)
         assert got.rows == rows(5)
         got.start(dataset, state, on_gap="skip").drain()
+    assert got.rows == rows(5) + rows(100, 110)
+
+
+@pytest.mark.usefixtures("late_listing")
+def test_skipping_gaps_reads_a_topic_that_was_recreated_during_an_outage_once(kafka, got, state):
+    topic = kafka.new_topic()
+    kafka.send(topic, rows(5))
+    with kafka.proxy() as proxy:
+        stream = run_to(got, numbers(kafka.proxied_brokers, topic), state, [5], on_gap="skip")
+        with proxy.outage():
+            kafka.delete_topic(topic)
+            kafka.send(kafka.new_topic(name=topic), rows(100, 110))
+        wait_for(stream, lambda: offsets_of(stream) == [10])
+        stream.drain()
     assert got.rows == rows(5) + rows(100, 110)
 
 
