@@ -71,7 +71,7 @@ class _LimitedProtocol(HttpToolsProtocol):
         self._cancel_request_timer()
         super().connection_lost(exc)
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         """Parses received bytes, and aborts the connection if the headers or the body exceed their size limits."""
         if self._is_pipelined:
             return
@@ -79,7 +79,7 @@ class _LimitedProtocol(HttpToolsProtocol):
         self._start_request_timer()
         self._since = self._since if self._received_bytes else time.monotonic()
         self._received_bytes += len(data)
-        super().data_received(data)
+        super().data_received(bytes(data))  # older releases of uvicorn declare bytes only; bytes are not copied
         if self._timer is not None and self._received_bytes - self._body_bytes > HEAD_BYTES_MAX + (
             self._body_bytes if self._has_head else 0
         ):
