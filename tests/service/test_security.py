@@ -284,7 +284,8 @@ def test_oversized_slow_and_truncated_requests_are_ended(start):
 @pytest.mark.slow
 def test_idle_excess_and_pipelining_connections_are_closed(start):
     service = start(code="import mrcore.service.connections as c; c.REQUEST_S, c.CONNECTIONS_MAX = 1e6, 4")
-    assert raw(service, b"GET /healthz HTTP/1.1\r\n\r\n" * 100).count(b"HTTP/1.1 200") == 1
+    request = b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"
+    assert raw(service, request * 100).count(b"HTTP/1.1 200") == 1
     with contextlib.ExitStack() as stack:
         oldest = stack.enter_context(service.connect())
         oldest.request("POST", "/api/v1/jobs", headers={"Content-Length": "1"})
