@@ -60,9 +60,9 @@ def read_kafka(
     - Nested JSON values are written to Parquet as text.
     - Clusters that use PBFT (Byzantine fault tolerance) refuse jobs that read Kafka.
 
-    mrcore detects a recreated topic by checking the topic's ID once a second, and before it continues after losing the
-    connection to all brokers. If a topic is recreated and refilled between two checks, some of the new messages may be
-    read before the error is raised.
+    A stream detects a recreated topic by checking the topic's ID once a second, and before it continues after losing
+    the connection to all brokers. If a topic is recreated and refilled between two checks, some of the new messages may
+    be read before the error is raised. A batch job checks the ID after reading, and fails if it has changed.
 
     Avro types become column types as follows:
 
