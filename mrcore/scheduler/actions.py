@@ -122,8 +122,8 @@ class EndJob(Action, frozen=True):
 
 
 class InterruptJob(Action, frozen=True):
-    """Notify a job's waiting clients that no worker can run it now. It is suspended until it is submitted again."""
+    """Notify a job's waiting clients that it cannot go on now. It is suspended until it is submitted again."""
 
     job: str
     error: str
-    attempt: AttemptId  # the last attempt that failed
+    attempt: AttemptId | None  # the last attempt that failed, if that is the cause

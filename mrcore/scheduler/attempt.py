@@ -55,6 +55,7 @@ class Attempt:
     Attributes:
         id: its job, stage, task and attempt number.
         stage: the stage of its task.
+        spec: the stage's specification when the attempt started, which has the resources that it holds.
         worker: the worker that runs it.
         state: RUN or STOPPING.
         started_ns: when it was started.
@@ -67,13 +68,14 @@ class Attempt:
     """
 
     __slots__ = (
-        "cursors", "id", "is_speculative", "listed_ns", "progress_bytes", "progress_ns", "stage", "started_ns",
-        "state", "stopped_for", "worker",
+        "cursors", "id", "is_speculative", "listed_ns", "progress_bytes", "progress_ns", "spec", "stage",
+        "started_ns", "state", "stopped_for", "worker",
     )  # fmt: skip
 
     def __init__(self, name: AttemptId, stage: Stage, worker: Worker, now_ns: int, is_speculative: bool) -> None:
         self.id = name
         self.stage = stage
+        self.spec = stage.spec
         self.worker = worker
         self.state = RUN
         self.started_ns = now_ns

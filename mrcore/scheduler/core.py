@@ -142,7 +142,7 @@ class Core:
     def hold(self, attempt: Attempt) -> None:
         """Reserves a slot, memory and CPU for an attempt on its worker."""
         worker = attempt.worker
-        spec = attempt.stage.spec
+        spec = attempt.spec
         worker.attempts[attempt.id] = attempt
         worker.free_slots -= 1
         worker.free_memory_bytes -= spec.memory_bytes
@@ -151,7 +151,7 @@ class Core:
     def release(self, attempt: Attempt) -> None:
         """Frees the slot, memory and CPU of an attempt that has ended."""
         worker = attempt.worker
-        spec = attempt.stage.spec
+        spec = attempt.spec
         del worker.attempts[attempt.id]
         worker.free_slots += 1
         worker.free_memory_bytes += spec.memory_bytes

@@ -16,7 +16,7 @@ CANCELLED            no                  none; the attempt stopped without being
 The death of a process counts against the task's attempt limit, because the task may have caused it. An expired lease
 does not, because it reveals nothing about the task. After each counted failure, the task is retried with exponential
 backoff, and avoids that worker for one further lease period. Bad records are skipped as in section 4.6 of the MapReduce
-paper (Dean and Ghemawat, OSDI 2004).
+paper (Dean and Ghemawat, OSDI 2004). Where a job ends, a resumable job pauses instead, and keeps its outputs.
 
 If consecutive attempts of different tasks fail on one worker, the scheduler temporarily excludes that worker, provided
 that another worker is available. For local faults, see :mod:`mrcore.scheduler.local_faults`.
@@ -29,7 +29,7 @@ from mrcore.scheduler import attempt as attempts_of
 from mrcore.scheduler import job as jobs_of
 from mrcore.scheduler import stage as stages_of
 from mrcore.scheduler import worker as workers_of
-from mrcore.scheduler.lifecycle import fail_job
+from mrcore.scheduler.lifecycle import give_up
 from mrcore.scheduler.records import AttemptCharged, RecordSkipped
 
 TYPE_CHECKING = False
@@ -50,7 +50,7 @@ def fail(core: Core, attempt: Attempt, failure: FailureClass, text: str, record:
     """
     if failure is FailureClass.BAD_INPUT:
         core.put_back(attempt)
-        fail_job(core, attempt.stage.job, text, attempt.id)
+        give_up(core, attempt.stage, text, attempt.id)
     elif failure in UNCOUNTED:
         core.put_back(attempt)
     else:
@@ -81,17 +81,17 @@ def _charge(core: Core, attempt: Attempt, failure: FailureClass, text: str, reco
         excluded_until = stage.failed_on.setdefault(task, {})
         excluded_until[worker.name] = _NEVER_NS
         if not _has_other_disk(core, worker, excluded_until):
-            fail_job(core, job, text, attempt.id)
+            give_up(core, stage, text, attempt.id)
             return
     if record and ledger.charged[task, record] > 1:
         if job.ledger.skipped < options.skip_bad_max:
             core.journal(RecordSkipped(name, index, task, record))
             return
         if failure is FailureClass.USER_CODE:
-            fail_job(core, job, f"failed twice on the same record: {text}", attempt.id)
+            give_up(core, stage, f"failed twice on the same record: {text}", attempt.id)
             return
     if failures >= options.attempts_max:
-        fail_job(core, job, f"{failures} attempts failed, and no more may: {text}", attempt.id)
+        give_up(core, stage, f"{failures} attempts failed, and no more may: {text}", attempt.id)
 
 
 def may_move(core: Core, attempt: Attempt) -> bool:

@@ -169,7 +169,12 @@ class Ledger:
         self.jobs[record.job] = JobLedger(record.job, record.stages, record.options, record.payload)
 
     def _apply_options_changed(self, record: OptionsChanged) -> None:
-        self.jobs[record.job].options = record.options
+        job = self.jobs[record.job]
+        job.options = record.options
+        if record.stages:
+            job.specs = record.stages
+            job.payload = record.payload
+            job.skipped -= sum([stage.forget_failures() for stage in job.stages])
 
     def _apply_attempt_committed(self, record: AttemptCommitted) -> None:
         """Stores a committed attempt's output metadata and result, and updates the job's counter totals."""

@@ -6,13 +6,15 @@ stages within one job. When a job ends, every job that still has to read its out
 
 from __future__ import annotations
 
+import msgspec
+
 from mrcore.base.ids import AttemptId, CancelReason
 from mrcore.scheduler import job as jobs_of
 from mrcore.scheduler import stage as stages_of
-from mrcore.scheduler.actions import EndJob, PublishOutput
+from mrcore.scheduler.actions import EndJob, InterruptJob, PublishOutput
 from mrcore.scheduler.job import Job
 from mrcore.scheduler.records import JobAdmitted, JobEnded, OptionsChanged, OutputShared
-from mrcore.scheduler.spec import check_job
+from mrcore.scheduler.spec import NO_BUILD, check_job
 from mrcore.scheduler.stage import Stage
 from mrcore.scheduler.stage_ledger import NO_ATTEMPT, SHARED
 from mrcore.scheduler.task import COMMITTED, VANISHED, WANTED
@@ -30,7 +32,7 @@ def submit(core: Core, event: JobSubmitted) -> None:
     """Handles a job submission, which may be a duplicate.
 
     A new job is validated and admitted. For a job that has already ended, the outcome is reported again. A running job
-    switches to the submitted options if they are valid.
+    switches to the submitted options if they are valid, and a paused one also to the submitted tasks.
     """
     existing = core.ledger.jobs.get(event.job)
     if existing is None:
@@ -42,8 +44,32 @@ def submit(core: Core, event: JobSubmitted) -> None:
         begin(core, [core.ledger.jobs[event.job]])
     elif existing.outcome:
         core.actions.append(EndJob(event.job, existing.outcome, existing.error))
+    elif _resumes(event, existing):
+        _resume(core, core.jobs[event.job], event)
     elif event.options != existing.options and not check_job(existing.specs, event.options):
         change_options(core, core.jobs[event.job], event.options)
+
+
+def _resumes(event: JobSubmitted, job: JobLedger) -> bool:
+    """Whether a submission continues a paused job, with valid stages that have the same tasks and inputs."""
+
+    def shape(stages: tuple[StageSpec, ...]) -> list[object]:
+        return [(stage.tasks, stage.reads, stage.reads_steps) for stage in stages]
+
+    options = event.options
+    is_unpaused = job.options.build == NO_BUILD != options.build
+    is_same_job = options.is_resumable and is_unpaused and shape(event.stages) == shape(job.specs)
+    return is_same_job and not check_job(event.stages, options)
+
+
+def _resume(core: Core, job: Job, event: JobSubmitted) -> None:
+    """Continues a paused job with the submitted tasks, which may have more memory or a higher limit on skips."""
+    core.journal(OptionsChanged(event.job, event.options, event.stages, event.payload))
+    for stage, spec in zip(job.stages, event.stages, strict=True):
+        stage.spec = msgspec.structs.replace(spec, hosts=stage.spec.hosts)  # the tasks are queued by these hosts
+        stage.failed_on.clear()
+        stage.losses.clear()
+    _follow_options(core, job)
 
 
 def _commit_finished(core: Core, event: JobSubmitted) -> None:
@@ -64,6 +90,10 @@ def _commit_finished(core: Core, event: JobSubmitted) -> None:
 def change_options(core: Core, job: Job, options: JobOptions) -> None:
     """Replaces the options of a running job, and cancels attempts, reruns tasks or ends the job accordingly."""
     core.journal(OptionsChanged(job.ledger.name, options))
+    _follow_options(core, job)
+
+
+def _follow_options(core: Core, job: Job) -> None:
     core.has_new_pending = True
     _cancel_attempts_on_wrong_build(core, job)
     for stage in job.stages:
@@ -294,6 +324,23 @@ def cancel(core: Core, event: JobCancelled) -> None:
         end(core, job, jobs_of.CANCEL, "")
     elif (ended_job := core.ledger.jobs.get(event.job)) is not None:
         core.actions.append(EndJob(event.job, ended_job.outcome, ended_job.error))
+
+
+def interrupt(core: Core, stage: Stage, error: str, by: AttemptId | None) -> None:
+    """Pauses the stage's job by requiring a software build that no worker has, and reports the error."""
+    job = stage.job
+    change_options(core, job, msgspec.structs.replace(job.ledger.options, build=NO_BUILD))
+    stage.excluded.clear()
+    stage.slow_faults.clear()
+    core.actions.append(InterruptJob(job.ledger.name, error, by))
+
+
+def give_up(core: Core, stage: Stage, error: str, by: AttemptId | None = None) -> None:
+    """Stops the job of a task that cannot succeed. A resumable job pauses with its outputs, and any other fails."""
+    if stage.job.is_running and stage.job.ledger.options.is_resumable:
+        interrupt(core, stage, error, by)
+    else:
+        fail_job(core, stage.job, error, by)
 
 
 def fail_job(core: Core, job: Job, error: str, by: AttemptId | None = None) -> None:

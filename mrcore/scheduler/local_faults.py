@@ -10,19 +10,14 @@ then *interrupted*: it pauses, keeps its committed outputs, and resumes when it 
 
 from __future__ import annotations
 
-import msgspec
-
 from mrcore.base.ids import FailureClass
 from mrcore.scheduler import failures
 from mrcore.scheduler import worker as workers_of
-from mrcore.scheduler.actions import InterruptJob
-from mrcore.scheduler.lifecycle import change_options
+from mrcore.scheduler.lifecycle import interrupt
 from mrcore.scheduler.placement import is_large_enough
-from mrcore.scheduler.spec import NO_BUILD
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.base.ids import AttemptId
     from mrcore.scheduler.attempt import Attempt
     from mrcore.scheduler.core import Core
     from mrcore.scheduler.stage import Stage
@@ -49,7 +44,7 @@ def fail(core: Core, attempt: Attempt, text: str) -> None:
         slow_workers.add(attempt.worker.name)
         must_interrupt |= len(slow_workers) >= SLOW_FAULTS_MAX
     if not exclude(core, stage, attempt.worker) or must_interrupt:
-        _interrupt(core, stage, text, attempt.id)
+        interrupt(core, stage, text, attempt.id)
 
 
 def fail_on_full_disk(core: Core, attempt: Attempt, text: str) -> None:
@@ -63,7 +58,7 @@ def fail_on_full_disk(core: Core, attempt: Attempt, text: str) -> None:
     core.put_back(attempt)
     for stage in attempt.stage.job.stages:  # the user frees disk space before resuming the job
         stage.failed_on.clear()
-    _interrupt(core, attempt.stage, text, attempt.id)
+    interrupt(core, attempt.stage, text, attempt.id)
 
 
 def exclude(core: Core, stage: Stage, worker: Worker) -> bool:
@@ -76,12 +71,3 @@ def exclude(core: Core, stage: Stage, worker: Worker) -> bool:
         and is_large_enough(other, stage)
         for name, other in core.workers.items()
     )
-
-
-def _interrupt(core: Core, stage: Stage, text: str, by: AttemptId) -> None:
-    """Pauses the stage's job by requiring a software build that no worker has, and reports the error ``text``."""
-    job = stage.job
-    change_options(core, job, msgspec.structs.replace(job.ledger.options, build=NO_BUILD))
-    stage.excluded.clear()
-    stage.slow_faults.clear()
-    core.actions.append(InterruptJob(job.ledger.name, text, by))

@@ -19,7 +19,7 @@ from mrcore.base.tuples import NamedTuple
 from mrcore.scheduler import failures, local_faults
 from mrcore.scheduler import stage as stages_of
 from mrcore.scheduler.actions import DiscardOutput
-from mrcore.scheduler.lifecycle import fail_job, reopen, requeue_if_vanished
+from mrcore.scheduler.lifecycle import give_up, reopen, requeue_if_vanished
 from mrcore.scheduler.records import OutputLost
 from mrcore.scheduler.stage_ledger import NO_ATTEMPT, SHARED
 from mrcore.scheduler.task import LOST, LOST_UNREAD
@@ -150,9 +150,7 @@ def _move_readers(core: Core, source: Stage, reader: Worker, loss: Loss) -> None
             core.put_back(attempt)
             core.cancel(attempt, CancelReason.MOVED)
             if not local_faults.exclude(core, attempt.stage, reader):
-                fail_job(
-                    core, attempt.stage.job, f"no worker can fetch the outputs of others: {_describe_loss(core, loss)}"
-                )
+                give_up(core, attempt.stage, f"no worker can fetch the outputs of others: {_describe_loss(core, loss)}")
 
 
 def _describe_loss(core: Core, loss: Loss) -> str:
@@ -227,7 +225,7 @@ def lose(core: Core, stage: Stage, task: int, loss: Loss, is_wanted: bool = Fals
     history.append(loss)
     if len(history) > core.config.recomputations_max:
         problem = f"the output of task {stage.index}/{task} was lost {len(history)} times"
-        fail_job(core, job, f"{problem}; the last time, {_describe_loss(core, loss)}")
+        give_up(core, stage, f"{problem}; the last time, {_describe_loss(core, loss)}")
 
 
 def holders(core: Core) -> list[str]:

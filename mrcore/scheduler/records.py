@@ -34,10 +34,16 @@ class JobAdmitted(_Record, frozen=True, tag="job"):
 
 
 class OptionsChanged(_Record, frozen=True, tag="options"):
-    """The options of a running job were replaced."""
+    """The options of a running job were replaced.
+
+    If a paused job was resumed, ``stages`` and ``payload`` replace the job's, and its unfinished tasks lose their
+    failures and their skipped records. Otherwise ``stages`` is empty.
+    """
 
     job: str
     options: JobOptions
+    stages: tuple[StageSpec, ...] = ()
+    payload: bytes = b""
 
 
 class AttemptCommitted(_Record, frozen=True, tag="commit"):

@@ -45,6 +45,9 @@ class JobOptions(msgspec.Struct, frozen=True, array_like=True):
     replicas: int = 1  # how many workers store each output; the additional ones copy it from the producer
     verify_tasks: int = 0  # how many additional workers must report the same result before an output is committed
     proves: bool = False  # workers report digests of their outputs, and readers verify them
+    is_resumable: bool = (
+        False  # a task that cannot succeed pauses the job, which keeps its outputs, instead of ending it
+    )
 
     @property
     def has_digests(self) -> bool:

@@ -60,6 +60,16 @@ class StageLedger:
             self.counters[name] = column
         return column
 
+    def forget_failures(self) -> int:
+        """Gives every task all its attempts back. Returns how many records the unfinished tasks no longer skip.
+
+        What made those records fail, such as too little memory, may have been corrected.
+        """
+        self.failures = array("H", [0]) * len(self.attempts)
+        self.charged.clear()
+        unfinished = [task for task in self.skipped if self.attempts[task] == NO_ATTEMPT]
+        return sum([len(self.skipped.pop(task)) for task in unfinished])
+
     def settle(self, task: int, attempt: int) -> None:
         """Drops the results that workers reported for a task, except those that match the committed ``attempt``.
 

@@ -17,7 +17,7 @@ from mrcore.base.ids import AttemptId, FailureClass, LossReason, job_of_step
 from mrcore.distributed.coordinator.cluster_view import view_of
 from mrcore.distributed.coordinator.process_times import ProcessTimes
 from mrcore.scheduler import actions, events
-from mrcore.scheduler.records import AttemptCommitted, JobAdmitted, JobEnded, OutputLost
+from mrcore.scheduler.records import AttemptCommitted, JobAdmitted, JobEnded, OptionsChanged, OutputLost
 from mrcore.telemetry.metrics import Histogram, Metric, metrics_text
 from mrcore.version import __version__
 from mrcore.wire.cluster_fields import FIRST_BYTE_NS
@@ -102,6 +102,8 @@ class ClusterMetrics:
             elif isinstance(action, actions.AppendJournal):
                 is_committed |= isinstance(action.record, AttemptCommitted)
                 self._count_record(action.record, event, now_ns)
+            elif isinstance(action, actions.InterruptJob):
+                self._set_outcome(action.job, "failed")
         if isinstance(event, events.AttemptFinished):
             self._end_attempt(event.worker, event.attempt, "committed" if is_committed else "discarded", now_ns)
         elif isinstance(event, events.AttemptFailed):
@@ -121,6 +123,8 @@ class ClusterMetrics:
                 self._losses[event.reason.value if isinstance(event, events.FetchFailed) else "worker_lost"] += 1
             case JobAdmitted():
                 self._jobs.setdefault(job_of_step(record.job), (now_ns, "cancelled"))
+            case OptionsChanged() if record.stages:  # the job is resumed, and may yet complete
+                self._set_outcome(record.job, "cancelled")
             case JobEnded() if (job_state := self._jobs.get(job_of_step(record.job))) and job_state[1] != "failed":
                 is_done = record.outcome == "succeeded" or self._was_complete
                 if record.outcome == "failed":
@@ -129,7 +133,12 @@ class ClusterMetrics:
                     outcome = "completed"
                 else:
                     outcome = "cancelled"
-                self._jobs[job_of_step(record.job)] = job_state[0], outcome
+                self._set_outcome(record.job, outcome)
+
+    def _set_outcome(self, step: str, outcome: str) -> None:
+        """Sets the outcome under which a step's job is counted once it has ended."""
+        if (job_state := self._jobs.get(job_of_step(step))) is not None:
+            self._jobs[job_of_step(step)] = job_state[0], outcome
 
     def _end_attempt(self, worker: str, attempt: AttemptId, outcome: str, now_ns: int) -> None:
         """Records the outcome and duration of an attempt, unless it was already counted or is still running."""

@@ -234,13 +234,19 @@ class ClusterServer:
 
     def submit(self, step: str, submission: Submission, payload: bytes) -> None:
         """Submits a step. If it already exists, it is not restarted, and its driver receives a snapshot of it."""
-        is_known = step in self._ledger.jobs
-        if not is_known:
+        known = self._ledger.jobs.get(step)
+        stages = submission.stages
+        if known is None:
             check_tasks(submission, self.blobs.size)
+        elif submission.payload.tasks:
+            self._task_source.forget(step)  # a paused step takes the new tasks
+        else:  # the driver only wants the results
+            stages = known.specs
+            payload = known.payload
         finished = tuple(self.finished.pop(step, ()))
         now_ns = self.time.monotonic_ns()
-        self.coordinator.submit(step, submission.stages, submission.options, payload, now_ns, finished)
-        if is_known:
+        self.coordinator.submit(step, stages, submission.options, payload, now_ns, finished)
+        if known is not None:
             self.snapshots.request_snapshot(step)
             self._waits.forget(step)
 
@@ -297,8 +303,8 @@ class ClusterServer:
         self._task_source.forget(job)
         self.notify_driver(job, driver_wire.StepEnded(job, outcome, clipped(error, TEXT_MAX), attempt))
 
-    def interrupt_job(self, job: str, error: str, attempt: AttemptId) -> None:
-        """Notifies the driver that no worker can continue its step."""
+    def interrupt_job(self, job: str, error: str, attempt: AttemptId | None) -> None:
+        """Notifies the driver that its step is paused, because it cannot go on."""
         self.notify_driver(job, driver_wire.StepEnded(job, driver_wire.INTERRUPTED, clipped(error, TEXT_MAX), attempt))
 
     def notify_driver(self, step: str, message: driver_wire.ToDriver) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from mrcore.distributed.driver.submissions import blobs_of, decode_payload
 from mrcore.distributed.raft.replica import Replica
-from mrcore.scheduler.records import JobAdmitted, JobEnded
+from mrcore.scheduler.records import JobAdmitted, JobEnded, OptionsChanged
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ class BlobRetention:
         return replica
 
     def _on_record(self, record: Record) -> None:
-        if isinstance(record, JobAdmitted):
+        if isinstance(record, JobAdmitted) or (isinstance(record, OptionsChanged) and record.stages):
             self._pin_and_fetch(record.job, record.payload)
         elif isinstance(record, JobEnded):
             self._blobs.unpin(record.job)

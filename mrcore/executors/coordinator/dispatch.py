@@ -71,8 +71,8 @@ class Jobs(Protocol):
             attempt: the attempt that caused the failure, if any.
         """
 
-    def interrupt_job(self, job: str, error: str, attempt: AttemptId) -> None:
-        """Reports that no worker can run a job at present. It pauses and keeps its outputs until resubmitted."""
+    def interrupt_job(self, job: str, error: str, attempt: AttemptId | None) -> None:
+        """Reports that a job cannot go on at present. It pauses and keeps its outputs until resubmitted."""
 
 
 class TellAddresses(actions.Action, frozen=True):

@@ -277,7 +277,7 @@ class CoordinatorNode(Observer):
         """Removes an unused attempt's output from the shared disk."""
         self._context.outputs.remove(str(attempt))
 
-    def interrupt_job(self, job: str, error: str, attempt: AttemptId) -> None:
+    def interrupt_job(self, job: str, error: str, attempt: AttemptId | None) -> None:
         """Raises AssertionError: simulated workers report no local faults, so no job may be interrupted."""
         raise AssertionError(f"job {job} was interrupted by {attempt}: {error}")
 
