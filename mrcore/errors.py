@@ -38,12 +38,15 @@ class MrcoreError(Exception):
     _is_fenced = False  # another driver has taken over the output
     # Whether the job may be rerun with types inferred from all rows; None if no job has run.
     _may_widen: bool | None = None
+    _is_cancelled = False  # the job was cancelled on its cluster, which has removed its work
+    _kept_work = ""  # the end of the message: what a failed job has kept, and how to continue or remove it
     _job_id = ""  # the failed job's ID in the history
     _mismatch = ""  # for a type error, its text without the lowered call; see type_error()
     _columns: tuple[str, ...] = ()  # for a type error, the columns that the call reads
 
     def __str__(self) -> str:
-        return escape_controls(super().__str__())  # it may quote data, and a traceback goes to a terminal
+        text = f"{super().__str__()}; {self._kept_work}" if self._kept_work else super().__str__()
+        return escape_controls(text)  # it may quote data, and a traceback goes to a terminal
 
     def _render_traceback_(self) -> list[str]:
         """Returns the traceback lines that IPython and Jupyter show."""

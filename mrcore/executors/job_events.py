@@ -93,6 +93,19 @@ class Consumed(msgspec.Struct, frozen=True):
     """Map tasks have read more input. A negative size retracts the progress of a failed attempt."""
 
     size: int  # bytes
+    is_kept: bool = False  # an earlier run has read them, so they say nothing about the speed of this run
+
+
+class TasksKept(msgspec.Struct, frozen=True):
+    """Finished tasks of an earlier run need not run again. Reported on the thread that runs the job.
+
+    Both the executor and the journal in an object store may report the same tasks.
+    """
+
+    step: int  # the step's number
+    stage: int  # 0 for the map phase, 1 for the reduce phase
+    tasks: int
+    has_work_left: bool  # all kept tasks of the step are reported now, and others have yet to run
 
 
 class Noted(msgspec.Struct, frozen=True):
@@ -139,6 +152,7 @@ JobEvent = (
     | AttemptBegan
     | AttemptEnded
     | Consumed
+    | TasksKept
     | Noted
     | RecordAtWork
     | Ended

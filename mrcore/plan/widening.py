@@ -79,10 +79,10 @@ def rerun_widened(error: MrcoreError, inferences: Sequence[Inference], rerun: Ca
     if not tables or not (error._may_widen or lacks_column):
         raise error
     if any(table.size is None for table in tables):  # a pipe cannot be read again
-        error.args = (f"{error}; {INFER_ALL}",)
+        error.args = (f"{error.args[0]}; {INFER_ALL}",)
         raise error
     if sum(table.size or 0 for table in tables) > _LONG_READ_BYTES:
-        note(f"reading all rows to infer the columns again, after this error: {str(error).partition(': write ')[0]}")
+        note(f"reading all rows to infer the columns again, after this error: {error.args[0].partition(': write ')[0]}")
     changes: list[str] = []
     notes: list[str] = []  # deferred, so that a job that fails again prints only its error
 
@@ -98,7 +98,7 @@ def rerun_widened(error: MrcoreError, inferences: Sequence[Inference], rerun: Ca
             )
             changes += _changes(table, wide_table)
     notes.append(_summary(changes))
-    error.args = (str(error).removesuffix(f"; {INFER_ALL}"),)
+    error.args = (error.args[0].removesuffix(f"; {INFER_ALL}"),)
     try:
         result = rerun()
     except MrcoreError as second_error:
@@ -107,6 +107,8 @@ def rerun_widened(error: MrcoreError, inferences: Sequence[Inference], rerun: Ca
         # that text.
         column = re.search(r", column .*?: ", str(error))
         is_refusal = isinstance(second_error, UsageError) or (column is not None and column[0] in str(second_error))
+        if second_error._may_widen is not None:  # the second run has replaced the work of the first
+            error._kept_work = second_error._kept_work
         raise (error if error._may_widen and is_refusal else second_error) from None
     finally:
         for text in notes:

@@ -36,9 +36,9 @@ from mrcore.plan.physical.outputs import Records
 from mrcore.plan.physical.scans import Files, Stored, Text
 from mrcore.plan.physical.sizing import LEGACY, size_for_cluster, size_graph
 from mrcore.runtime.job_control import JobControl
-from mrcore.runtime.job_scope import JobScope, earlier_identity
+from mrcore.runtime.job_scope import JobScope
 from mrcore.runtime.results import Clock, JobResult, JobResults, readers_of
-from mrcore.runtime.sinks.group import SinkGroup
+from mrcore.runtime.sinks.group import SinkGroup, resumable
 from mrcore.runtime.skipped import read_skipped, skipped_of
 from mrcore.runtime.stages.runner import StageRunner
 from mrcore.runtime.stages.stage_steps import StageSteps
@@ -52,6 +52,7 @@ if TYPE_CHECKING:
     from mrcore.plan.options import Options
     from mrcore.plan.physical.sizing import Sizing
     from mrcore.plan.physical.stages import StageGraph
+    from mrcore.runtime.earlier_run import EarlierRun
     from mrcore.runtime.finished import Finished
     from mrcore.runtime.identity import Identity
     from mrcore.runtime.sinks.base import Sink
@@ -97,13 +98,18 @@ def run_ends(
         MrcoreError: the job failed. The subclass identifies the cause.
     """
     control = control or JobControl()
-    # A resumed job must use the input snapshots and the slot count of the run that it resumes.
-    earlier = earlier_identity(SinkGroup(graph.ends, sinks), options)
-    snapshots, slots = (Snapshots(), None) if earlier is None else (Snapshots(earlier.snapshots), earlier.slots)
+    earlier = None
+    if (main := resumable(SinkGroup(graph.ends, sinks).main)) is not None and main.may_resume:
+        from mrcore.runtime.earlier_run import find_earlier_run
+
+        earlier = find_earlier_run(main, options)
+    # An interrupted job goes on with the inputs as they were. After a failure, an input that has grown is a change.
+    interrupted = None if earlier is None or earlier.has_failed else earlier.identity
+    snapshots = Snapshots() if interrupted is None else Snapshots(interrupted.snapshots)
     if any(messages_of(files.paths) is not None for files in graph.inputs):
         from mrcore.connectors.messages.job_ranges import JobRanges
 
-        snapshots.messages = JobRanges(() if earlier is None else earlier.messages)
+        snapshots.messages = JobRanges(() if interrupted is None else interrupted.messages)
     uploads = any(sink is not None and sink.is_resumable and sink.is_final for sink in sinks)
     options = _with_skips_of_cuts(graph, options)._replace(uploads=uploads)
     with control.interrupting_store_waits(), contextlib.ExitStack() as stack:
@@ -125,9 +131,11 @@ def run_ends(
         results = None
         for _ in range(RERUNS_MAX):
             with contextlib.suppress(Rerun):
-                results = _run_job_once(graph, options, sinks, control, skipped_sink, snapshots, slots, may_rerun=True)
+                results = _run_job_once(
+                    graph, options, sinks, control, skipped_sink, snapshots, earlier, may_rerun=True
+                )
                 break
-        results = results or _run_job_once(graph, options, sinks, control, skipped_sink, snapshots, slots)
+        results = results or _run_job_once(graph, options, sinks, control, skipped_sink, snapshots, earlier)
         if skipped_file is not None:
             skipped_file.write(results[0].skipped)
     return results
@@ -156,7 +164,7 @@ def _run_job_once(
     control: JobControl,
     skipped_sink: Sink | None,
     snapshots: Snapshots,
-    slots: int | None = None,
+    earlier: EarlierRun | None = None,
     *,
     may_rerun: bool = False,
 ) -> JobResults:
@@ -164,13 +172,14 @@ def _run_job_once(
 
     Args:
         skipped_sink: the sink for skipped rows. It is only checked for overlap with the inputs and the other sinks.
-        slots: the slot count for which the resumed run was planned, if any.
+        earlier: the unfinished run that this one is asked to resume, if any.
 
     Raises:
         Rerun: an input grew and the job must be planned again. Raised only with ``may_rerun``, and leaves nothing of
             this run behind.
     """
     clock = Clock()
+    slots = None if earlier is None or earlier.identity is None else earlier.identity.slots
     with PausedGC():
         sizing = size_graph(graph, options, snapshots, slots)
     if any(sink is not None for sink in (*sinks, skipped_sink)):
@@ -186,6 +195,9 @@ def _run_job_once(
 
         return identity_of(graph, options, sizing.inputs, LEGACY if sizing.is_legacy else sizing.slots)
 
+    if earlier is not None and earlier.has_failed and not earlier.decide_after_failure(group, identity):
+        with PausedGC():  # plan for this run's workers, not for those of the failed run
+            sizing = size_graph(graph, options, snapshots)
     # If an earlier run has completed the same job, reuse its output.
     if group.is_resumable:
         from mrcore.runtime.finished import find_finished

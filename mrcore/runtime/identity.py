@@ -6,7 +6,8 @@ inputs, and is refused if :func:`difference` finds a change. Inputs are compared
 inode; their contents are not read.
 
 The code may change between runs. Each stage has a digest of its functions and of the stages that it reads, and only the
-work of stages with unchanged digests is reused (:func:`kept_stages`).
+work of stages with unchanged digests is reused (:func:`kept_stages`). A chain of corpus steps is one stage, so it also
+has a digest for each step, of the chain up to that step (:func:`unchanged_passes`).
 
 The digests also decide what is reused after an upgrade of mrcore. In place of the version they include a revision
 number, which a release increments if its tasks write different bytes than in the previous release. A job with
@@ -24,6 +25,7 @@ from typing import Any
 import msgspec
 from xxhash import xxh3_128_hexdigest
 
+from mrcore.base.skip_limit import SKIPS_MAX
 from mrcore.base.urls import is_url
 from mrcore.errors import CorruptionError, InputError, OutputExistsError, plain_text, shown
 from mrcore.formats.discovery.growing import Snapshot
@@ -39,7 +41,7 @@ from mrcore.version import __version__
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
+    from collections.abc import Sequence
 
     from mrcore.formats.discovery.inputs import Input
     from mrcore.plan.options import Options
@@ -59,6 +61,8 @@ older run is then reused.
 ROWS_REVISION = 4
 """The revision of the task outputs of stages with rows. It was 0 in mrcore 0.9.0, 1 in 0.10.0, and 3 in 0.11.0."""
 _OLDEST_REUSABLE_RELEASE = (0, 9)  # the digests of earlier releases have no revisions
+# The entries of Identity.job that the digests of a corpus job do not cover.
+_OPTIONS_BESIDE_DIGESTS = ("split", "skip_bad", "files")
 # The field count in 0.9.0 of each struct that has gained fields since.
 _ORIGINAL_FIELD_COUNTS: dict[type, int] = {Lines: 5}
 
@@ -97,6 +101,11 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     # The offset ranges of each message source; only in unfinished output, and not compared.
     messages: tuple[SourceRanges, ...] = ()
     is_widened: bool = False  # the job failed with types inferred from a sample, and reran with types from all rows
+    # The remaining fields are only in unfinished output, and are by stage index.
+    passes: dict[int, tuple[str, ...]] = {}  # for each step of a corpus chain, a digest of the chain up to it
+    # For each step of that chain that has begun, and then for its end, how many scheduler steps had run before it.
+    pass_starts: dict[int, tuple[int, ...]] = {}
+    without_skips: tuple[int, ...] = ()  # the stages that chose a way to run which cannot skip bad rows
 
 
 class _Stamp(msgspec.Struct):
@@ -127,7 +136,7 @@ def identity_of(graph: StageGraph, options: Options, inputs: Sequence[Input], sl
     ranges = [(source.path, source.messages) for source in inputs if source.messages is not None]
     partitions = tuple([PartitionState(url, offsets.log_id, offsets.start, offsets.end) for url, offsets in ranges])
     states = input_states(inputs)
-    digests = stage_digests(graph)
+    digests, passes = _digests(graph)
     is_widened = any(options_of(files.paths).is_widened for files in graph.inputs)
     return Identity(
         __version__,
@@ -138,6 +147,7 @@ def identity_of(graph: StageGraph, options: Options, inputs: Sequence[Input], sl
         slots=slots,
         partitions=partitions,
         is_widened=is_widened,
+        passes=passes,
     )
 
 
@@ -161,7 +171,13 @@ def check_not_narrower(old: Identity, graph: StageGraph, path: bytes) -> None:
 
 def stage_digests(graph: StageGraph) -> tuple[str, ...]:
     """Returns each stage's digest: the XXH3-128 of its operations and of the digests of the stages that it reads."""
+    return _digests(graph)[0]
+
+
+def _digests(graph: StageGraph) -> tuple[tuple[str, ...], dict[int, tuple[str, ...]]]:
+    """Returns the values of ``Identity.stages`` and ``Identity.passes``."""
     digests: list[str] = []
+    passes: dict[int, tuple[str, ...]] = {}
     for index, stage in enumerate(graph.stages):
         identity = stage.kind.identity(graph, index)
         exchange = stage.exchange and (stage.exchange.by, stage.exchange.partitions)
@@ -176,9 +192,15 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
             if source.files_of is not None:
                 first_path = repr(source.read.paths[0]) if isinstance(source.read, Files) else ""
                 parts += [digests[source.files_of], first_path]
-        parts += identity.work
-        digests.append(xxh3_128_hexdigest("\0".join(parts).encode("utf-8", "surrogatepass")))
-    return tuple(digests)
+        digests.append(_digest_of(parts + identity.work))
+        if identity.passes:
+            chain = parts[1:]  # the first part describes the stage's output, which only its end writes
+            passes[index] = tuple([_digest_of(chain := chain + step) for step in identity.passes])
+    return tuple(digests), passes
+
+
+def _digest_of(parts: Sequence[str]) -> str:
+    return xxh3_128_hexdigest("\0".join(parts).encode("utf-8", "surrogatepass"))
 
 
 def _scan_digest_parts(read: Scan, digests: Sequence[str]) -> list[str]:
@@ -254,9 +276,13 @@ def difference(old: Identity, new: Identity) -> str | None:
     because it cannot be read again. Another release may describe the same job differently or discover different files
     in a directory, so after an upgrade only the options and inputs present in both identities are compared.
 
+    A higher limit on skipped records is no difference, because finished tasks have met the lower limit.
+
     Returns:
         One line without a full stop, or None if both identities describe the same job.
     """
+    if old.job.get("skip_bad", SKIPS_MAX) < new.job.get("skip_bad", 0):
+        old = _with_options(old, skip_bad=new.job["skip_bad"])
     if upgraded_from(old, new):
         plan_keys = {"verb", "name"}
         # The description of a scalar aggregation lists only the aggregates that the optimizer keeps.
@@ -276,6 +302,37 @@ def difference(old: Identity, new: Identity) -> str | None:
         ]
     change = _changed_job(old.job, new.job) or _changed_inputs(old.inputs, new.inputs)
     return change or _changed_partitions(old.partitions, new.partitions)
+
+
+def difference_of_unfinished(old: Identity, new: Identity) -> str | None:
+    """Like :func:`difference`, but accepts edited, added and removed corpus steps if earlier work stays valid."""
+    # A rate is recorded as the highest limit. A number in its place is checked against the kept tasks like any others.
+    if old.job.get("skip_bad") == SKIPS_MAX and new.job.get("skip_bad"):
+        old = _with_options(old, skip_bad=new.job["skip_bad"])
+    if old.passes and new.passes and (kept_stages(old, new) or unchanged_passes(old, new)):
+        old, new = [
+            msgspec.structs.replace(
+                identity, job={name: value for name, value in identity.job.items() if name in _OPTIONS_BESIDE_DIGESTS}
+            )
+            for identity in (old, new)
+        ]
+    return difference(old, new)
+
+
+def _with_options(identity: Identity, **options: object) -> Identity:
+    return msgspec.structs.replace(identity, job=identity.job | options)
+
+
+def unchanged_passes(old: Identity, new: Identity) -> dict[int, int]:
+    """Returns for each changed corpus stage how many leading steps are unchanged, if any are."""
+    if upgraded_from(old, new):
+        return {}
+    counts = {}
+    for index in old.passes.keys() & new.passes.keys() - kept_stages(old, new):
+        # Each digest covers the earlier steps, so the equal ones come first.
+        if count := sum(map(str.__eq__, old.passes[index], new.passes[index])):
+            counts[index] = count
+    return counts
 
 
 def upgraded_from(old: Identity, new: Identity) -> str:
@@ -310,18 +367,6 @@ def _is_plain(path: bytes) -> bool:
         return head is not None and not packing_of(path, head) and not content_of(path, head, is_text=True)
     except InputError:
         return False
-
-
-def upgrade_note(old: Identity, new: Identity, reused_stages: Collection[int]) -> str:
-    """Returns the note that reports how much work is reused when a job is resumed after an upgrade."""
-    prefix = f"the job was started with {upgraded_from(old, new)}"
-    reason = "because the upgrade may change the result"
-    if len(reused_stages) == len(new.stages):
-        return f"{prefix}: its finished tasks are reused"
-    if reused_stages:
-        stage_count = f"{len(reused_stages)} of {len(new.stages)} stages"
-        return f"{prefix}: finished tasks are reused in {stage_count}, and the rest runs again, {reason}"
-    return f"{prefix}: the whole job runs again, {reason}"
 
 
 def changed_code(old: Identity, new: Identity) -> str | None:

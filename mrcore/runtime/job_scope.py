@@ -1,8 +1,9 @@
 """Sets up and cleans up a job's resources: work directory, disk budget, history record and executor.
 
 A job that writes to a directory and has worker processes keeps its work directory when it is interrupted, so that a
-later run can resume it. An object store outage and a full disk count as interruptions. The directory is removed after
-success, cancellation or any other failure.
+later run can resume it. An object store outage and a full disk count as interruptions. After any other failure, it
+keeps the directory if the work is worth keeping, and marks it as failed, so that any later run may discard it. The
+directory is removed after success or cancellation.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from mrcore.base.notes import note
 from mrcore.base.urls import is_url, without_secrets
 from mrcore.engine.interruption import uninterrupted
 from mrcore.errors import (
+    CorruptionError,
     DiskFullError,
     InputError,
     JobCancelledError,
@@ -31,9 +33,9 @@ from mrcore.errors import (
 from mrcore.plan.options import ClusterPlace, EnginePlace
 from mrcore.resources import make_stack
 from mrcore.runtime.consumed_input import consume_standard_input
+from mrcore.runtime.finished_tasks import FinishedTasks
 from mrcore.runtime.sinks.group import resumable
 from mrcore.runtime.sinks.spelling import COMMAND
-from mrcore.runtime.step_numbers import KeptSteps
 from mrcore.runtime.trace.context import is_collector_configured
 from mrcore.storage.inputs.remote_files import find_remote
 from mrcore.storage.intermediate.budget import TMP_LIMIT_REMEDY, DiskBudget
@@ -55,14 +57,19 @@ if TYPE_CHECKING:
     from mrcore.runtime.identity import Identity
     from mrcore.runtime.job_control import JobControl
     from mrcore.runtime.progress.history_writer import HistoryWriter
+    from mrcore.runtime.reuse import ResumeNote
+    from mrcore.runtime.sinks.base import ResumableSink
     from mrcore.runtime.sinks.group import SinkGroup
     from mrcore.runtime.sinks.store_journal import StoreJournal
     from mrcore.runtime.skipped import Skipped
+    from mrcore.runtime.step_numbers import KeptSteps
     from mrcore.storage.inputs.attachments import Attachments
     from mrcore.storage.intermediate.workdir import WorkDir
     from mrcore.storage.job_history.history import JobRecord
 
-_IDENTITY = "identity"
+IDENTITY = "identity"
+KEPT_TASK_SECONDS_MIN = 60.0
+"""A failed job that was not asked to resume keeps its work only if its finished tasks took this long in total."""
 # The minimum and the preferred stack size of threads that run tasks. Compressors keep their tables on the stack.
 _STACK_BYTES_MIN = 1 << 20
 _STACK_BYTES = 8 << 20
@@ -122,6 +129,9 @@ class JobScope:
         self._reused_steps: KeptSteps | None = None  # the steps of the earlier run that this run reuses
         self._has_run = False  # whether this run has had worker processes
         self._durable = False
+        self._finished_tasks = FinishedTasks()
+        self._resume_note: ResumeNote | None = None
+        self._is_worth_keeping: bool | None = None  # decided once, because tasks may finish while the job is ending
         self._proofs: list[object] = []  # the coordinators' signed receipts for the job's steps
         self._replaced_job_name = ""  # the name of the cluster job whose work directory this run has replaced
         self.work: WorkDir
@@ -223,11 +233,14 @@ class JobScope:
                 earlier_job_name = self._earlier_cluster_job_name()
                 self.work = sinks.open(self.tmp, stack)
                 self._replaced_job_name = "" if sinks.resumed else earlier_job_name
+                self._note_discarded_work()
                 self._durable = sinks.resumed  # an error before this run begins must not remove the earlier work
             stack.push(self._keep_work)
             if sinks.is_resumable:  # before tasks run: functions in this process may change their globals
                 self._identity = self._make_identity()
-            intermediate_bytes = self._resume(main.spelling.overwrite) if main is not None and main.resumed else 0
+                self.control.add(self._finished_tasks.read)
+            directory = resumable(main)
+            intermediate_bytes = self._resume(directory) if directory is not None and directory.resumed else 0
             self.disk = DiskBudget.create(
                 self.work.file("disk"), limit, intermediate_bytes, replace=True, remedy=remedy
             )
@@ -235,7 +248,17 @@ class JobScope:
             self._stack = stack.pop_all()
 
     def __exit__(self, *error: object) -> bool | None:
+        if self._resume_note is not None and (error[0] is None or self._has_run):
+            self._resume_note.show()  # if the job had no task left to run
         return self._stack.__exit__(*error)  # type: ignore[arg-type]
+
+    def _note_discarded_work(self) -> None:
+        """Notes that a run which was not asked to resume has discarded the work of a failed run."""
+        main = resumable(self._sinks.main)
+        if main is not None and main.has_discarded_failed_work and not main.may_resume:
+            note(
+                f"{shown(main.path)}: the job starts over: only {main.spelling.resume} reuses the work of a failed run"
+            )
 
     def _choose_tmp(self) -> tuple[int | None, str]:
         """Sets ``self.tmp``; returns the byte limit for intermediate files and the advice to show if it is exceeded."""
@@ -262,53 +285,42 @@ class JobScope:
 
         return name_in(main.work_path(self.tmp))
 
-    def _resume(self, overwrite: str) -> int:
+    def _resume(self, main: ResumableSink) -> int:
         """Checks that the work directory belongs to the same job, and discards the steps that cannot be reused.
-
-        Args:
-            overwrite: the spelling of the overwrite option, for the error message.
 
         Returns:
             The size in bytes of the remaining intermediate files.
         """
         from mrcore.runtime.finished import cannot_resume
-        from mrcore.runtime.identity import (
-            check_not_narrower,
-            difference,
-            kept_stages,
-            read_identity,
-            upgrade_note,
-            upgraded_from,
-        )
+        from mrcore.runtime.identity import check_not_narrower, difference_of_unfinished, read_identity
+        from mrcore.runtime.reuse import ResumeNote, plan_reuse
 
         assert self._identity is not None
-        earlier = read_identity(self.work.file(_IDENTITY))
+        earlier = read_identity(self.work.file(IDENTITY))
         if earlier is None:  # the earlier run ended before its first task
             self._durable = False
             self.work.clear()
             return 0
-        change = difference(earlier, self._identity)
+        change = difference_of_unfinished(earlier, self._identity)
         if change is not None:
-            raise cannot_resume(self._output, change, overwrite)
+            raise cannot_resume(self._output, change, main.spelling.overwrite)
         check_not_narrower(earlier, self._graph, self._output)
-        reused_stages = kept_stages(earlier, self._identity)
-        if earlier.slots != self._identity.slots:  # another run replaced the work while this one was planned
-            reused_stages = set()
-        if upgraded_from(earlier, self._identity):
-            note(f"{shown(self._output)}: {upgrade_note(earlier, self._identity, reused_stages)}")
+        reuse = plan_reuse(earlier, self._identity, self._graph)
+        self._identity = reuse.identity
         self.has_whole_parts = earlier.whole_parts
-        self._reused_steps = KeptSteps(reused_stages, len(earlier.stages), len(self._identity.stages))
-        self.work.keep_steps(self._reused_steps)
-        if self.journal is not None and not len(reused_stages) == len(earlier.stages) == len(self._identity.stages):
-            self.journal.keep_steps(self._reused_steps)
-        if self.journal is not None and self.stores[0].is_restored:
-            uploaded_tasks = {(task.plan, task.result.task) for task in self.journal.earlier.tasks if task.receipt}
-            source = (
-                "the store" if self._options.cluster is None else "the store and the outputs that workers still hold"
-            )
-            note(
-                f"{shown(self._output)}: resuming from {source}; tasks whose uploads are kept: {len(uploaded_tasks):,}"
-            )
+        self._reused_steps = reuse.steps
+        self.work.keep_steps(reuse.steps)
+        if self.journal is not None and (reuse.changed_stages or len(earlier.stages) != len(reuse.identity.stages)):
+            self.journal.keep_steps(reuse.steps)
+        self._resume_note = ResumeNote(
+            self._output,
+            reuse,
+            self._graph,
+            self._finished_tasks,
+            has_failed=main.has_failed_work(),
+            is_from_store=self.journal is not None and self.stores[0].is_restored,
+        )
+        self.control.add(self._resume_note.read)
         return self.work.size()
 
     def executor(
@@ -364,6 +376,7 @@ class JobScope:
             from mrcore.executors.local.executor import LocalExecutor
 
         job_files = self._prepare_job_files(workers, streams=streams)
+        self._take_over_work()
         task = options.task
         return self._stack.enter_context(
             LocalExecutor(
@@ -428,6 +441,7 @@ class JobScope:
         except MrcoreError:  # keep the earlier run's work if the coordinator is unreachable
             self._has_run = not self.is_resumed
             raise
+        self._take_over_work()  # only now, because the executor had to find the earlier run's outdated steps
         # Stop on losing the lease, or a suspended driver would compete with its successor for the job's connection.
         if self.journal is not None:
             self.journal.lease.on_lost = self.control.stop
@@ -457,13 +471,20 @@ class JobScope:
             self._history,
             self._options.task,
         )
+        self._take_over_work()
         if self._identity is None:
             return stack.enter_context(ForeignExecutor(*executor_args))
         if self.journal is not None:
             self.journal.lease.on_lost = self.control.stop
         return stack.enter_context(
-            ResumableExecutor(*executor_args, self._identity.stages, folder_lasts=not writes_to_store)
+            ResumableExecutor(*executor_args, self._digest_of_step, folder_lasts=not writes_to_store)
         )
+
+    def _digest_of_step(self, number: int) -> str:
+        from mrcore.runtime.reuse import digest_of_step
+
+        assert self._identity is not None
+        return digest_of_step(self._identity, number)
 
     def leave_engine(self) -> None:
         """Stops the Dask or Ray workers and drops their outputs.
@@ -473,15 +494,13 @@ class JobScope:
         self._engine_stack.close()
 
     def _prepare_job_files(self, workers: int, *, streams: bool) -> JobFiles:
-        """Writes the job's identity, begins its history record, and returns the file locations for an executor.
+        """Begins the job's history record, and returns the file locations for an executor.
 
         The files are durable if the job can be resumed.
         """
         from mrcore.executors.local.executor import JobFiles
 
         is_durable = self._identity is not None and not streams  # a stream cannot be read again
-        if is_durable:
-            self._write_identity()
         self.begin_record(workers)
         self._durable = is_durable
         adopt = functools.partial(self._sinks.adopt, 1 if self._identity is None else len(self._identity.stages))
@@ -498,10 +517,41 @@ class JobScope:
             self._should_keep_work,
         )
 
+    def _take_over_work(self) -> None:
+        """Makes the work this run's: writes its identity, and removes the marker of a failed run."""
+        if self._durable:
+            self._write_identity()
+        for sink in self._sinks.resumable_sinks:
+            if sink.resumed:
+                sink.mark_failed(has_failed=False)
+
     def record_slots(self, slots: int) -> None:
         """Records for later runs that the job was replanned for ``slots`` slots. Call it before the first step."""
         if self._identity is not None and self._identity.slots != slots:
             self._identity = msgspec.structs.replace(self._identity, slots=slots)
+            self._write_identity()
+
+    def record_pass(self, stage: int, position: int, earlier_steps: int) -> None:
+        """Records for later runs that a step of a corpus chain has begun. Call it before each of the step's passes.
+
+        Args:
+            position: the index of the step in the chain.
+            earlier_steps: the number of scheduler steps that the stage has run so far.
+        """
+        if self._identity is None or not self._durable or stage not in self._identity.passes:
+            return
+        starts = self._identity.pass_starts.get(stage, ())
+        if missing := max(0, min(position, len(self._identity.passes[stage])) + 1 - len(starts)):
+            pass_starts = self._identity.pass_starts | {stage: starts + (earlier_steps,) * missing}
+            self._identity = msgspec.structs.replace(self._identity, pass_starts=pass_starts)
+            if position:  # an edit of the first step discards the whole stage anyway
+                self._write_identity()
+
+    def record_plan_without_skips(self, stage: int) -> None:
+        """Records for later runs that a stage is about to run steps which a job that skips bad rows does not have."""
+        if self._identity is not None and self._durable and stage not in self._identity.without_skips:
+            stages = (*self._identity.without_skips, stage)
+            self._identity = msgspec.structs.replace(self._identity, without_skips=stages)
             self._write_identity()
 
     def _write_identity(self) -> None:
@@ -513,7 +563,7 @@ class JobScope:
         identity = msgspec.structs.replace(self._identity, snapshots=snapshots, whole_parts=self.has_whole_parts)
         if self._snapshots.messages is not None:
             identity = msgspec.structs.replace(identity, messages=tuple(self._snapshots.messages.fixed))
-        write_identity(self.work.file(_IDENTITY), identity)
+        write_identity(self.work.file(IDENTITY), identity)
 
     def begin_record(self, workers: int) -> None:
         """Begins the job's history record, unless this run has already begun it."""
@@ -597,7 +647,8 @@ class JobScope:
             return None
         from mrcore.runtime.identity import seal_identity
 
-        return seal_identity(msgspec.structs.replace(self._identity, counters=dict(counters), slots=0))
+        identity = msgspec.structs.replace(self._identity, slots=0, passes={}, pass_starts={}, without_skips=())
+        return seal_identity(msgspec.structs.replace(identity, counters=dict(counters)))
 
     def done(self, counters: Mapping[str, int], translation: Mapping[str, int] | None = None) -> None:
         """Records the job's success in the history, and marks standard input as consumed if the job has read it.
@@ -654,62 +705,68 @@ class JobScope:
     def _keep_work(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
         """Keeps a failed job's work for a later run, or undoes its output; an exit callback.
 
-        If the work is kept after a full disk, an interrupt or a store outage, adds to the error how to resume the job.
+        If the work is kept, adds to the error how to resume the job.
         """
-        if kind is None:
+        if error is None:
             return
-        if not self._should_keep_work(kind):
-            self._sinks.undo()
-        elif isinstance(error, DiskFullError) and not self._sinks.is_half_committed:
-            from mrcore.runtime.kept_work import describe_kept
-
-            # Restore any replaced output: it was moved into a directory that the user may now remove.
-            self._sinks.undo()
-            self._sinks.keep(begun=self._has_run)
-            advice = describe_kept(
-                self._sinks, self._options.cluster, self.work.path, self.tmp, self.written_bytes, self.uploaded_bytes
-            )
-            error.args = (f"{error}; {advice}",)
+        sinks = self._sinks
+        if not self._should_keep_work(error):
+            sinks.undo()
+        elif not isinstance(error, Exception):
+            sinks.keep(begun=self._has_run)
+            error.add_note(f": {shown(self._output)}: continue with --resume")
+        elif sinks.is_half_committed:
+            sinks.keep(begun=self._has_run)
+        elif isinstance(error, StoreUnavailableError) or not (self._has_run or isinstance(error, DiskFullError)):
+            sinks.keep(begun=self._has_run)
+            if self._has_run:
+                assert sinks.main is not None
+                error.args = (f"{error}; then continue the job with {sinks.main.spelling.resume}",)
         else:
-            self._sinks.keep(begun=self._has_run)
-            if error is not None and not isinstance(error, Exception):
-                error.add_note(f": {shown(self._output)}: continue with --resume")
-            elif isinstance(error, StoreUnavailableError) and self._has_run and not self._sinks.is_half_committed:
-                assert self._sinks.main is not None
-                error.args = (f"{error}; then continue the job with {self._sinks.main.spelling.resume}",)
+            self._keep_failed_work(error)
 
-    def _should_keep_work(self, kind: type[BaseException]) -> bool:
-        """Whether to keep the work for a later run after an exception of type ``kind``.
+    def _keep_failed_work(self, error: Exception) -> None:
+        """Keeps the work after a failure or a full disk, and adds to the error how to continue or remove it."""
+        from mrcore.runtime.kept_work import describe_kept
 
-        The work is kept after an interruption, but not if this run started and then failed. An object store outage is
-        not the job's fault, so it counts as an interruption. So does a full disk, if there is any work to keep.
+        sinks = self._sinks
+        sinks.undo()  # any replaced output was moved into a directory that the user may now remove
+        if not isinstance(error, DiskFullError):
+            for sink in sinks.resumable_sinks:
+                sink.mark_failed(has_failed=True)
+        sinks.keep(begun=self._has_run)
+        advice = describe_kept(self, sinks, self._options.cluster, self._finished_tasks.count)
+        if isinstance(error, MrcoreError):
+            error._kept_work = advice
+        else:
+            error.add_note(advice)
+
+    def _should_keep_work(self, error: BaseException) -> bool:
+        """Whether to keep the work for a later run after an error.
+
+        The work is kept after an interruption. An object store outage is not the job's fault, so it counts as one. So
+        does a full disk, if there is any work to keep.
         """
         if self._sinks.is_half_committed:
             return True
         # The service may cancel a job by a signal, which looks like an interruption.
-        if self.control.record is not None and self.control.record.cancel_wanted():
+        if not self._durable or (self.control.record is not None and self.control.record.cancel_wanted()):
             return False
-        if issubclass(kind, DiskFullError):
-            return self._durable and (self.is_resumed or self.written_bytes > 0)
-        is_interruption = issubclass(kind, StoreUnavailableError) or not issubclass(kind, Exception)
-        return self._durable and (is_interruption or not self._has_run)
-
-
-def earlier_identity(sinks: SinkGroup, options: Options) -> Identity | None:
-    """Returns the identity of the interrupted run that this job is to resume, or None if there is none."""
-    if (main := resumable(sinks.main)) is None or not main.may_resume:
-        return None
-    from mrcore.runtime.identity import decode_identity, read_identity
-    from mrcore.storage.filesystem.sealed import HEAD_SIZE
-
-    try:
-        if sinks.stores and (sealed := sinks.stores[0].stored_identity()) is not None:
-            return decode_identity(sealed[HEAD_SIZE:], main.path)
-        return read_identity(os.path.join(main.work_path(options.tmp or default_tmp()), _IDENTITY.encode()))
-    except StoreUnavailableError:  # returning None would replan for this machine's cores and discard the finished tasks
-        raise
-    except MrcoreError:  # reported later, once the job has locked the work directory
-        return None
+        if isinstance(error, DiskFullError):
+            return self.is_resumed or self.written_bytes > 0
+        if isinstance(error, StoreUnavailableError) or not isinstance(error, Exception) or not self._has_run:
+            return True
+        # A resumed run would find the same corrupt files. The other jobs are not wanted any more, or cannot be resumed.
+        if isinstance(error, CorruptionError | JobCancelledError) or self._sinks.writes_dataset:
+            return False
+        if isinstance(error, MrcoreError) and (error._is_cancelled or error._is_fenced):
+            return False
+        if self._is_worth_keeping is None:
+            main = resumable(self._sinks.main)
+            finished = self._finished_tasks
+            is_wanted = (main is not None and main.may_resume) or finished.seconds >= KEPT_TASK_SECONDS_MIN
+            self._is_worth_keeping = self.has_earlier_plan or (is_wanted and finished.count > 0)
+        return self._is_worth_keeping
 
 
 def _current_directory() -> str:

@@ -1,4 +1,4 @@
-"""Describes the work that a job has kept after a full disk, and how to resume or remove it."""
+"""Describes the work that a job has kept after a failure, and how to resume or remove it."""
 
 from __future__ import annotations
 
@@ -7,37 +7,40 @@ import os
 import shlex
 
 from mrcore.base.config import show_size
+from mrcore.base.urls import without_secrets
 from mrcore.errors import shown
 from mrcore.plan.options import ClusterPlace
-from mrcore.runtime.sinks.group import resumable
+from mrcore.runtime.sinks.spelling import COMMAND
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.plan.options import EnginePlace
+    from mrcore.runtime.job_scope import JobScope
     from mrcore.runtime.sinks.group import SinkGroup
+    from mrcore.runtime.sinks.spelling import Spelling
+
+COMMAND_CHARS_MAX = 1000  # a longer command, such as one with an expanded glob pattern, would bury the error
 
 
-def describe_kept(
-    sinks: SinkGroup,
-    cluster: ClusterPlace | EnginePlace | None,
-    work: bytes,
-    tmp: bytes,
-    written_bytes: int,
-    uploaded_bytes: int,
-) -> str:
-    """Returns the suffix of a disk-full error: the size of the kept work, and how to resume or remove it.
+def describe_kept(scope: JobScope, sinks: SinkGroup, cluster: ClusterPlace | EnginePlace | None, tasks: int) -> str:
+    """Returns the suffix of an error: the size of the kept work, and how to resume or remove it.
 
     The shell command for the removal comes last, so that it is easy to copy.
+
+    Args:
+        tasks: the number of finished tasks that this run knows of.
     """
     assert sinks.main is not None
-    directories = [sink.work_path(tmp) for sink in filter(None, map(resumable, sinks.sinks))]
+    directories = [sink.work_path(scope.tmp) for sink in sinks.resumable_sinks]
     directories = [os.path.abspath(directory) for directory in directories if os.path.lexists(directory)]
     sizes = [f"{show_size(sum(map(_bytes_in, directories)))} on this machine"]
+    if tasks:
+        sizes.insert(0, f"{tasks:,} task{'s' if tasks != 1 else ''}")
     command = shlex.join(["rm", "-r", *map(os.fsdecode, directories)])
     if isinstance(cluster, ClusterPlace):
         from mrcore.distributed.driver.job_runs import name_in
 
-        cancel_args = ["mrcore", "cluster", "cancel", name_in(work), "--coordinator", cluster.coordinator]
+        cancel_args = ["mrcore", "cluster", "cancel", name_in(scope.work.path), "--coordinator", cluster.coordinator]
         if cluster.token_file is not None:
             cancel_args += ["--token-file", os.path.abspath(os.fsdecode(cluster.token_file))]
         if cluster.pin:
@@ -45,13 +48,31 @@ def describe_kept(
         command = f"{shlex.join(cancel_args)}; {command}"
     if cluster is not None:
         retention = "" if isinstance(cluster, ClusterPlace) else " for ten minutes"
-        sizes.append(f"up to {show_size(written_bytes)} on the workers{retention}")
+        sizes.append(f"up to {show_size(scope.written_bytes)} on the workers{retention}")
     removal = "remove them with"
     if sinks.stores:
-        sizes.append(f"{show_size(uploaded_bytes)} in the store")
+        sizes.append(f"{show_size(scope.uploaded_bytes)} in the store")
         removal = f"delete {', '.join([f'{shown(sink.path)}/_work/' for sink in sinks.stores])} and run"
     summary = f"the finished tasks are kept ({', '.join(sizes)})"
-    return f"{summary}: continue with {sinks.main.spelling.resume}, or {removal}: {command}"
+    if obstacle := next(filter(None, [sink.obstacle_to_resuming() for sink in sinks.resumable_sinks]), ""):
+        summary += f", but cannot be reused while {obstacle}"
+    return f"{summary}: continue with {_how_to_resume(scope, sinks.main.spelling)}, or {removal}: {command}"
+
+
+def _how_to_resume(scope: JobScope, spelling: Spelling) -> str:
+    """Returns the command that resumes the job, or else the option that does."""
+    if scope.control.record is not None:
+        return f"`mrcore jobs resume {scope.id}`"
+    words = list(scope.control.command)
+    end = words.index("--") if "--" in words else len(words)  # what follows are paths or the job's own arguments
+    options = [word for word in words[2:end] if word not in (spelling.overwrite, spelling.resume)]
+    command = shlex.join([*words[:2], spelling.resume, *options, *words[end:]])
+    # The value of a variable may be a secret, and the error goes to logs.
+    has_secrets = any(word.startswith(("--env", "-cmdenv")) or without_secrets(word) != word for word in words)
+    is_showable = command.isprintable() and "`" not in command and len(command) <= COMMAND_CHARS_MAX
+    if words and spelling.resume == COMMAND.resume and is_showable and not has_secrets:
+        return f"`{command}`"
+    return f"{spelling.resume} (and no {spelling.overwrite})"
 
 
 def _bytes_in(directory: bytes) -> int:

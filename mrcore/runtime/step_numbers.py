@@ -18,7 +18,7 @@ from mrcore.storage.filesystem.ownership import own_opener
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
+    from collections.abc import Callable, Collection, Mapping
 
     from mrcore.storage.intermediate.workdir import WorkDir
 
@@ -110,10 +110,13 @@ class KeptSteps:
         stages: the indexes of the unchanged stages.
         before, now: the number of stages in the earlier run and in this run. If they differ, only the first step of
             each stage keeps its number and is reused.
+        leading_steps: for each stage that has changed only in part, how many of its first steps are unchanged.
     """
 
-    def __init__(self, stages: Collection[int], before: int, now: int) -> None:
-        self._stages = stages
+    def __init__(
+        self, stages: Collection[int], before: int, now: int, leading_steps: Mapping[int, int] | None = None
+    ) -> None:
+        self._unchanged_steps = {**(leading_steps or {}), **dict.fromkeys(stages, _REUSABLE_STEPS_MAX)}
         self._count = now
         self._steps = _REUSABLE_STEPS_MAX if before == now else 1
 
@@ -121,4 +124,4 @@ class KeptSteps:
         if not isinstance(number, int):
             return False
         step_index, stage = divmod(number, self._count)
-        return step_index < self._steps and stage in self._stages
+        return step_index < min(self._steps, self._unchanged_steps.get(stage, 0))

@@ -27,6 +27,8 @@ from mrcore.plan.physical.scans import Files
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from mrcore.engine.operators.text import ParseLines
     from mrcore.engine.task_plan import TaskPlan
     from mrcore.plan.physical.explain import StageText
@@ -71,11 +73,15 @@ class StageIdentity(NamedTuple):
         has_rows: whether the stage reads, computes or writes rows, so that ``ROWS_REVISION`` applies to it.
         choices: the properties of the stage's steps and files that depend on other stages.
         work: the operations between the stage's scans and its output.
+        passes: for a stage that applies a chain of operations in separate passes, the strings for each operation. They
+            take the place of ``work`` in the digest of that operation's passes, together with those of the earlier
+            operations.
     """
 
     has_rows: bool
     choices: list[str]
     work: list[str]
+    passes: Sequence[list[str]] = ()
 
 
 class DryRun(NamedTuple):

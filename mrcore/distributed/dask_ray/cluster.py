@@ -45,7 +45,7 @@ class ForeignCluster:
         pool: the engine's workers. This object takes ownership of the pool.
         tmp: the directory in which the state directory is created.
         handover: identifies the run of a resumable job, or None if the job cannot be resumed.
-        is_kept: returns whether the job can be resumed after an exception of the given type.
+        is_kept: returns whether the job can be resumed after the given error.
 
     Attributes:
         cluster: the connection settings with which a driver reaches the coordinator.
@@ -57,7 +57,7 @@ class ForeignCluster:
         pool: ForeignPool,
         tmp: bytes,
         handover: Handover | None = None,
-        is_kept: Callable[[type[BaseException]], bool] = lambda kind: False,
+        is_kept: Callable[[BaseException], bool] = lambda error: False,
     ) -> None:
         pool.outlives_driver = handover is not None
         self._handover = handover
@@ -106,7 +106,7 @@ class ForeignCluster:
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
         # If a later run has taken over the job, keep the workers, because that run may not have reached them yet.
         is_fenced = isinstance(error, MrcoreError) and error._is_fenced
-        if kind is None or not (is_fenced or self._is_resumable_after(kind)):
+        if error is None or not (is_fenced or self._is_resumable_after(error)):
             self._driver.is_final.set()
         self._stack.close()
 

@@ -21,12 +21,12 @@ from mrcore.distributed.builds import own_build
 from mrcore.distributed.dask_ray.attempt_log import Handover
 from mrcore.distributed.dask_ray.executor import ForeignExecutor
 from mrcore.distributed.driver.job_runs import next_run
-from mrcore.engine.spec import Buckets, Code, Span, TaskSpec
+from mrcore.engine.spec import Buckets, Code, CorpusTask, RowSource, Span, TaskSpec
 from mrcore.wire.driver_messages import Keeping
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Callable, Iterable
 
     from mrcore.distributed.dask_ray.cluster import ForeignCluster
     from mrcore.executors.base import Step
@@ -42,6 +42,8 @@ _INCIDENTAL: dict[type, tuple[str, ...]] = {
     Code: ("size", "check", "places", "ceiling", "memory", "libraries"),
     Span: ("state", "reader_bytes"),
     Buckets: ("run_bytes",),
+    RowSource: ("skips",),
+    CorpusTask: ("arguments",),  # they describe the later steps of the chain too
 }
 _DEPTH_MAX = 12  # only expressions are nested deeper, and they may be too deep for recursion
 
@@ -59,7 +61,7 @@ class ResumableExecutor(ForeignExecutor):
     """Names steps by their content, and keeps the outputs that a later run would read again.
 
     Args:
-        stage_digests: the digest of each stage, from the job's identity.
+        digest_of: returns the digest of the code that the step with a given number runs, from the job's identity.
         folder_lasts: whether the next run can access this driver's directory, so that workers may move outputs there.
     """
 
@@ -70,12 +72,12 @@ class ResumableExecutor(ForeignExecutor):
         retries: RetryPolicy,
         record: JobRecorder | None,
         task: TaskResources,
-        stage_digests: Sequence[str],
+        digest_of: Callable[[int], str],
         *,
         folder_lasts: bool,
     ) -> None:
         super().__init__(engine, place, retries, record, task)
-        self._stage_digests = stage_digests
+        self._digest_of = digest_of
         self._packer.shares_folder = folder_lasts
         # The next run rereads the outputs that this driver reads, so these steps are kept until the job ends.
         self._fetched_steps: set[str] = set()
@@ -92,8 +94,7 @@ class ResumableExecutor(ForeignExecutor):
         """Starts a step under a name that includes a digest of its contents."""
         parsed = re.fullmatch(r"(.+-p)(\d+)(?:r\d+)?(m*)", name)
         assert parsed is not None
-        stage = self._stage_digests[int(parsed[2]) % len(self._stage_digests)]
-        content = own_build(), stage, runs, _stable_digest(tuple(step.tasks), 0, {})
+        content = own_build(), self._digest_of(int(parsed[2])), runs, _stable_digest(tuple(step.tasks), 0, {})
         name = f"{''.join(parsed.groups())}x{xxh3_64_hexdigest(msgspec.msgpack.encode(content))}"
         if not step.stays:
             self._fetched_steps.add(name)

@@ -323,6 +323,8 @@ class DriverJob:
             self._note_wait(message.step, message.reason)
         else:
             step.tasks.end_job(message.error or f"it was {message.outcome}", message.attempt)
+            assert step.tasks.error is not None
+            step.tasks.error._is_cancelled = message.outcome == "cancelled"
             step.tasks.inbox.put(("failed", step.tasks.error))
 
     def _note_wait(self, step: str, reason: str) -> None:
@@ -385,10 +387,15 @@ class DriverJob:
         for output in list(self._requested_outputs):
             if output.job == message.step and output != self._committed(message.step, output.task):
                 self.missed(output, LossReason.MISSING)
-        for task, attempt in enumerate(ledger.jobs[message.step].stages[0].attempts):
-            if attempt >= 0:
-                self._deliver(step, task, may_be_here=True)
-        step.tasks.inbox.put(("accepted", _is_complete(ledger.jobs[message.step])))
+        kept_tasks = 0
+        attempts = ledger.jobs[message.step].stages[0].attempts
+        finished = [AttemptId(message.step, 0, task, number) for task, number in enumerate(attempts) if number >= 0]
+        for attempt in finished:
+            if attempt[:3] not in self._latest:  # this run has not started the task
+                kept_tasks += 1
+                step.tasks.count_done(attempt, step.tasks.results[0, attempt.task], is_kept=True)
+            self._deliver(step, attempt.task, may_be_here=True)
+        step.tasks.inbox.put(("accepted", (_is_complete(ledger.jobs[message.step]), kept_tasks)))
 
     def _apply(self, record: Record) -> None:
         """Applies a journal record to the driver's copy of its step's state.

@@ -15,7 +15,7 @@ import time
 
 from msgspec.structs import replace
 
-from mrcore.base.ids import AttemptId, parse_attempt
+from mrcore.base.ids import AttemptId, parse_attempt, parse_step
 from mrcore.distributed.builds import own_build
 from mrcore.distributed.driver.arriving_outputs import find_earlier
 from mrcore.distributed.driver.checked_jobs import CHECKED_BYTES, check_targets, describe_verification_cost
@@ -25,9 +25,9 @@ from mrcore.distributed.driver.opening import LEAVE_S, await_workers, wait_until
 from mrcore.distributed.driver.second_half import SecondHalf
 from mrcore.distributed.driver.submissions import Payload, Submission
 from mrcore.distributed.driver.task_packer import TaskPacker
-from mrcore.errors import DiskFullError, JobCancelledError, JobDetached, MrcoreError, StoreUnavailableError
+from mrcore.errors import JobCancelledError, JobDetached, MrcoreError
 from mrcore.executors.base import NOBODY, Step, WatcherRelay
-from mrcore.executors.job_events import Noted, StageBegan, Watcher
+from mrcore.executors.job_events import Noted, StageBegan, TasksKept, Watcher
 from mrcore.executors.local.executor import job_options
 from mrcore.executors.local.pool import worker_pool
 from mrcore.executors.local.step_tasks import StepTasks
@@ -134,17 +134,15 @@ class ClusterExecutor:
         self._opener.say(Noted("safe", opened.safe))
         return self
 
-    def __exit__(self, *error: object) -> None:
-        kind = error[0]
-        is_outage = self._place.durable and isinstance(error[1], StoreUnavailableError)
-        is_disk_full = isinstance(error[1], DiskFullError) and self._place.is_kept(DiskFullError)
-        if isinstance(error[1], MrcoreError) and error[1]._is_fenced:  # the job may be another driver's now
+    def __exit__(self, *exit_info: object) -> None:
+        error = exit_info[1]
+        if isinstance(error, MrcoreError) and error._is_fenced:  # the job may be another driver's now
             self._loop.call(self._job.close)
-        elif is_outage or is_disk_full:  # either may last for hours
+        elif isinstance(error, Exception) and self._place.is_kept(error):  # its cause may take days to correct
             self._leave(Keeping.DETACHED, rests=True)
-        elif kind is None or isinstance(error[1], Exception) or not self._place.durable:  # no later run will resume it
+        elif error is None or isinstance(error, Exception) or not self._place.durable:  # no later run will resume it
             self._leave(Keeping.ENDED, rests=False)
-        elif kind is JobDetached:
+        elif isinstance(error, JobDetached):
             self._leave(Keeping.DETACHED, rests=False)
         else:
             self._leave(Keeping.WAITING, rests=True)
@@ -183,6 +181,8 @@ class ClusterExecutor:
         self._steps = self._steps + 1
         results = None if step.is_read else self._runs.results(number)
         if results is not None:
+            for half in (0, 1):
+                watcher.say(TasksKept(number, half, [entry[0] for entry in results].count(half), has_work_left=False))
             yield from results
             return
         results = []
@@ -322,9 +322,12 @@ class ClusterExecutor:
                 raise payload
             if kind == "result":
                 return payload  # type: ignore[no-any-return]
-            # The payload of "accepted" is whether the step is already complete.
             if kind == "accepted":
-                if self._detaches and not payload:
+                is_complete, kept_tasks = payload
+                shown = shown_attempt(AttemptId(tasks.name, 0, 0, 0))
+                if self._place.kept is not None and (step := parse_step(shown.job)) is not None:
+                    watcher.say(TasksKept(step[0], shown.stage, kept_tasks, has_work_left=not is_complete))
+                if self._detaches and not is_complete:
                     if merge_tasks is not None:
                         self._receive(merge_tasks, watcher)
                     raise JobDetached(self._runs.job)
@@ -349,7 +352,7 @@ class ClusterExecutor:
     def _options(self, *, stays: bool) -> JobOptions:
         """Returns the scheduler options for a step. Outputs that do not stay on the workers are not replicated."""
         return replace(
-            job_options(self._retries),
+            job_options(self._retries, is_resumable=self._place.durable),
             build=own_build(),
             replicas=self._cluster.replicas if stays else 1,
             verify_tasks=self._cluster.verify_tasks,

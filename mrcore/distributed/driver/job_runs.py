@@ -2,7 +2,7 @@
 
 It is stored in the job's directory::
 
-    cluster        the job's name, and the number of earlier runs
+    cluster        the job's name, the number of earlier runs, and their steps that ran other code
     cluster-N      the results of step N
     cluster-N-m    the name of the valid merge of step N, since several may have been started
 
@@ -20,7 +20,7 @@ from typing import TypeVar
 
 import msgspec
 
-from mrcore.base.ids import NUMBER_MAX, AttemptId, parse_attempt, step_name
+from mrcore.base.ids import NUMBER_MAX, AttemptId, parse_attempt, parse_step, step_name
 from mrcore.engine.spec import TaskResult
 from mrcore.errors import CorruptionError, MrcoreError
 from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
@@ -39,6 +39,7 @@ T = TypeVar("T")
 class _Name(msgspec.Struct, frozen=True, array_like=True):
     job: str
     runs: int
+    outdated: tuple[str, ...] = ()  # steps that the cluster may still have, but that no later run may resume
 
 
 class _Done(msgspec.Struct, frozen=True, array_like=True):
@@ -62,13 +63,20 @@ class JobRuns:
         self.job = saved.job
         self._runs = saved.runs + 1
         if place.durable:
-            self._write("cluster", _Name(self.job, self._runs))
+            self._write("cluster", _Name(self.job, self._runs, saved.outdated))
+        self._outdated = saved.outdated
         self._alive: Collection[str] = ()
         self._complete: Collection[str] = ()
 
     def set_cluster_steps(self, opened: JobOpened) -> None:
-        """Records which steps of earlier runs the cluster still has, and which of them are complete."""
-        self._alive = opened.steps
+        """Records which steps of earlier runs the cluster still has, and which of them are complete.
+
+        Call it before this run's identity replaces the earlier one, which alone shows that some steps are outdated.
+        """
+        outdated = tuple([name for name in opened.steps if name in self._outdated or not self._is_valid_name(name)])
+        if outdated != self._outdated:
+            self._write("cluster", _Name(self.job, self._runs, outdated))
+        self._alive = set(opened.steps).difference(outdated)
         self._complete = opened.complete
 
     def name(self, number: int, half: int) -> str:
@@ -148,6 +156,10 @@ class JobRuns:
     def _is_still_valid(self, number: int) -> bool:
         """Returns whether earlier runs' work on a step is still valid for this run."""
         return self._place.kept is None or number in self._place.kept
+
+    def _is_valid_name(self, name: str) -> bool:
+        step = parse_step(shown_attempt(AttemptId(name, 0, 0, 0)).job)
+        return step is None or self._is_still_valid(step[0])
 
     def _write(self, name: str, content: object) -> None:
         write_sealed(os.path.join(self._place.folder, name.encode()), msgspec.msgpack.encode(content))

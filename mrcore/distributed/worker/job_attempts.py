@@ -5,7 +5,9 @@ from __future__ import annotations
 import os
 import time
 
-from mrcore.base.ids import AttemptId, FailureClass
+from msgspec.structs import replace
+
+from mrcore.base.ids import AttemptId, CancelReason, FailureClass
 from mrcore.distributed.contained import describe_exception
 from mrcore.distributed.worker.coordinator_proxy import GENERATION, CoordinatorProxy
 from mrcore.executors.local.local_supply import STOP_S, LocalSupply
@@ -53,6 +55,7 @@ class JobAttempts:
         self._supply = LocalSupply(pool, settings, disk, self._proxy, listener, self._guarded, self)
         self._progress: dict[AttemptId, int] = {}  # the bytes processed by each unfinished attempt
         self._stopping: set[AttemptId] = set()
+        self._timeout_records: dict[AttemptId, RecordPosition | None] = {}  # where stopping attempts have timed out
         self._next_tick = 0.0
         pool.loop.add(self)
 
@@ -77,6 +80,8 @@ class JobAttempts:
         for slot in self._supply.workers.values():
             if attempt in slot.attempts:
                 slot.stops.setdefault(attempt, time.monotonic() + STOP_S)
+                if message.reason is CancelReason.TIMED_OUT:
+                    self._timeout_records[attempt] = _position_of(slot.record)
 
     def running(self) -> list[RunningAttempt]:
         """Returns the attempts that have not ended, with their progress."""
@@ -155,7 +160,7 @@ class JobAttempts:
     def _fail(
         self, attempt: AttemptId, failure: FailureClass, text: str, record: tuple[bytes, int] | None = None
     ) -> None:
-        position = None if record is None else RecordPosition(record[0][:PATH_BYTES_MAX], record[1])
+        position = _position_of(record)
         text = clipped(text, TEXT_MAX)
         self._report(wire.AttemptFailed(attempt, GENERATION, failure, "WorkerLostError", text, record=position))
 
@@ -163,6 +168,9 @@ class JobAttempts:
         """Sends an attempt's outcome to the coordinator, unless one was already sent."""
         if self._progress.pop(message.attempt, None) is not None:
             self._stopping.discard(message.attempt)
+            position = self._timeout_records.pop(message.attempt, None)
+            if position is not None and isinstance(message, wire.AttemptFailed):
+                message = replace(message, record=position)
             self._send_to_coordinator(message)
 
     def _guarded(self, work: Callable[[], None]) -> None:
@@ -189,3 +197,7 @@ class JobAttempts:
 
     def leave(self, error: BaseException | None) -> None:
         """Does nothing, because this process is exiting, and its children with it."""
+
+
+def _position_of(record: tuple[bytes, int] | None) -> RecordPosition | None:
+    return None if record is None else RecordPosition(record[0][:PATH_BYTES_MAX], record[1])

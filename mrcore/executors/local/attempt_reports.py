@@ -64,6 +64,8 @@ class AttemptReports:
             self.count(attempt, 0)
             if not was_stopped and (tasks := self._steps.get(attempt.job)) is not None:
                 tasks.fail(attempt, message)
+            elif message.record is not None:
+                self.note_record(attempt, (message.record.path, message.record.offset))
         elif was_stopped:
             self._emit_attempt_ended(attempt, "discarded")
             self.count(attempt, 0)
@@ -95,9 +97,13 @@ class AttemptReports:
             step.how_lost = how
         for attempt in attempts:
             self._emit_attempt_ended(attempt, "cancelled" if wanted else "lost", "" if wanted else how)
-            if record is not None and (tasks := self._steps.get(attempt.job)) is not None:
-                tasks.record_death(attempt, record)
+            self.note_record(attempt, record)
             self.count(attempt, 0)
+
+    def note_record(self, attempt: AttemptId, record: tuple[bytes, int] | None) -> None:
+        """Passes the record at which an attempt crashed or timed out, if that is known, to the attempt's step."""
+        if record is not None and (tasks := self._steps.get(attempt.job)) is not None:
+            tasks.note_record(attempt, record)
 
     def replace(self, attempt: AttemptId, stamp: int = 0) -> None:
         """Reports an attempt as lost because its task is being rerun, unless its end was already reported."""

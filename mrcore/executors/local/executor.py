@@ -23,7 +23,7 @@ from mrcore.errors import CorruptionError, InputError, MrcoreError, StoreUnavail
 from mrcore.executors.base import NOBODY, WatcherRelay
 from mrcore.executors.coordinator.file_log import FileLog
 from mrcore.executors.coordinator.settings import Settings
-from mrcore.executors.job_events import StageBegan, Watcher
+from mrcore.executors.job_events import StageBegan, TasksKept, Watcher
 from mrcore.executors.local.job import LocalJob
 from mrcore.executors.local.local_supply import STOP_S
 from mrcore.executors.local.outputs import SharedFolder
@@ -90,7 +90,7 @@ class JobFiles(NamedTuple):
         kept: the numbers of an earlier run's steps that this run resumes, or None for all.
         attachments: the job's environment variables and data files.
         urls: one URL for each object store that the job uses.
-        is_kept: given an exception class, returns whether the files are kept for a later run after such an error.
+        is_kept: returns whether the files are kept for a later run after the given error.
     """
 
     folder: bytes
@@ -101,10 +101,10 @@ class JobFiles(NamedTuple):
     kept: Container[int] | None = None
     attachments: Attachments | None = None
     urls: tuple[str, ...] = ()
-    is_kept: Callable[[type[BaseException]], bool] = lambda kind: False
+    is_kept: Callable[[BaseException], bool] = lambda error: False
 
 
-def job_options(retries: RetryPolicy) -> JobOptions:
+def job_options(retries: RetryPolicy, *, is_resumable: bool = False) -> JobOptions:
     """Returns the scheduler's options for a step under a retry policy, on this machine or on a cluster."""
     return JobOptions(
         attempts_max=retries.attempts_max,
@@ -114,6 +114,7 @@ def job_options(retries: RetryPolicy) -> JobOptions:
         speculate=retries.speculate,
         timeout_ns=int(retries.timeout_s * 1e9),
         hold=True,
+        is_resumable=is_resumable,
     )
 
 
@@ -273,9 +274,16 @@ class LocalExecutor:
         ledger = self._open().coordinator.scheduler.ledger
         is_done = tasks.is_done(ledger)
         lost = self._find_lost_outputs(outputs) if step.is_read or not is_done else []
-        watcher.say(StageBegan(step.name, tasks.name, 0, len(step.tasks), tasks.done(ledger, 0)))
+        kept = [
+            tasks.done(ledger, stage) - sum([attempt.stage == stage for attempt, _ in lost])
+            for stage in range(tasks.final + 1)
+        ]
+        watcher.say(StageBegan(step.name, tasks.name, 0, len(step.tasks), kept[0]))
         if step.merge is not None:
-            watcher.say(StageBegan(step.merge.name, tasks.name, 1, step.merge.tasks, tasks.done(ledger, 1)))
+            watcher.say(StageBegan(step.merge.name, tasks.name, 1, step.merge.tasks, kept[1]))
+        if self._place.kept is not None and number not in self._steps:
+            for stage, count in enumerate(kept):
+                watcher.say(TasksKept(number, stage, count, stage == tasks.final and (bool(lost) or not is_done)))
         # Submit the step on the event loop's thread, then wait here for the results.
         stages = self._stages(step)
         options = self._options(tasks)
@@ -295,7 +303,8 @@ class LocalExecutor:
         except StoreUnavailableError:  # keep the step, so that a later run can resume it
             raise
         except (CorruptionError, InputError):
-            self._call(lambda job: job.end(tasks, give_up=True))  # cancel the step, so that it can restart
+            # The step may restart after a repair. If the job is resumable, the step is paused with its finished tasks.
+            self._call(lambda job: job.end(tasks, give_up=not self._place.durable))
             raise
         self._skipped[number] = ledger.jobs[tasks.name].skipped  # later steps may skip only what is left of the limit
         self._end(tasks)
@@ -405,7 +414,7 @@ class LocalExecutor:
         """Returns the scheduler's options for a step, with the part of the skip limit that earlier steps left."""
         retries = self._retries
         return replace(
-            job_options(retries),
+            job_options(retries, is_resumable=self._place.durable),
             skip_bad_max=max(0, retries.skip_bad - sum(self._skipped.values())),
             speculate=retries.speculate and not tasks.is_stream,  # a stream can be read only once
         )

@@ -11,7 +11,7 @@ import time
 
 import msgspec
 
-from mrcore.base.ids import parse_step, step_name
+from mrcore.base.ids import CancelReason, parse_step, step_name
 from mrcore.errors import JobCancelledError, MrcoreError
 from mrcore.executors.base import error_of
 from mrcore.executors.coordinator.coordinator import Coordinator
@@ -215,7 +215,7 @@ class LocalJob(Observer):
         if (tasks := self._steps.get(job)) is not None:
             tasks.end_job(error, attempt)
 
-    def interrupt_job(self, job: str, error: str, attempt: AttemptId) -> None:
+    def interrupt_job(self, job: str, error: str, attempt: AttemptId | None) -> None:
         """Records the error of an interrupted step. Its committed work stays in the journal."""
         self.end_job(job, "", error, attempt)
 
@@ -281,6 +281,8 @@ class LocalJob(Observer):
             self._reports.begin(action.attempt, action.worker, is_speculative=action.is_speculative)
         elif slot is not None and action.attempt in slot.attempts:
             slot.stops.setdefault(action.attempt, time.monotonic() + STOP_S)
+            if action.reason is CancelReason.TIMED_OUT:  # the slot's record is from before the worker was interrupted
+                self._reports.note_record(action.attempt, slot.record)
 
     # ---- event loop -------------------------------------------------------------------------
 

@@ -49,7 +49,7 @@ class StepTasks:
         results: the results of committed attempts, by (stage, task).
         error: the error that failed the step, or None.
         failures: the messages of recently failed attempts.
-        deaths: for recent attempts whose process died, the file and offset of the record being processed.
+        records: for recent attempts that crashed or timed out, the file and offset of the record being processed.
         how_lost: describes the most recent exit of a worker process.
         final: the index of the last stage.
         last_answer: the attempt that most recently reported a result, if tasks are verified.
@@ -68,7 +68,7 @@ class StepTasks:
         self.results: dict[tuple[int, int], TaskResult] = {}
         self.error: MrcoreError | None = None
         self.failures: dict[AttemptId, AttemptFailed] = {}
-        self.deaths: dict[AttemptId, tuple[bytes, int]] = {}
+        self.records: dict[AttemptId, tuple[bytes, int]] = {}
         self.how_lost = ""
         self.final = 0 if step.merge is None else 1
         self.last_answer: AttemptId | None = None
@@ -135,11 +135,11 @@ class StepTasks:
         if message.failure is not FailureClass.LOST_WORKER:
             _remember(self.failures, attempt, message)
         elif message.record is not None:  # a cluster machine reports that one of its processes died
-            self.record_death(attempt, (message.record.path, message.record.offset))
+            self.note_record(attempt, (message.record.path, message.record.offset))
 
-    def record_death(self, attempt: AttemptId, record: tuple[bytes, int]) -> None:
-        """Saves the file and offset of the record that an attempt was processing when its process died."""
-        _remember(self.deaths, attempt, record)
+    def note_record(self, attempt: AttemptId, record: tuple[bytes, int]) -> None:
+        """Saves the file and offset of the record that an attempt was processing when it crashed or timed out."""
+        _remember(self.records, attempt, record)
 
     def commit(self, record: AttemptCommitted) -> TaskResult:
         """Stores and returns a committed attempt's result. Unless its stage is the last, also delivers it."""
@@ -159,14 +159,14 @@ class StepTasks:
         """Whether the result of a task was put into the inbox."""
         return (stage, task) in self._delivered_tasks
 
-    def count(self, attempt: AttemptId, total: int) -> None:
+    def count(self, attempt: AttemptId, total: int, *, is_kept: bool = False) -> None:
         """Updates the total input bytes that an attempt has consumed, and reports the change to the watcher."""
         delta = total - self._consumed.get(attempt, 0)
         if delta and attempt.stage == 0 and self.step.reads_input:
             self._consumed[attempt] = total
-            self._watcher.say(Consumed(delta))
+            self._watcher.say(Consumed(delta, is_kept))
 
-    def count_done(self, attempt: AttemptId, result: TaskResult) -> None:
+    def count_done(self, attempt: AttemptId, result: TaskResult, *, is_kept: bool = False) -> None:
         """Reports all input of a committed attempt as consumed, measured in the same way as its progress was."""
         # A step that was taken over from an earlier run has no specs here.
         spec = self.step.tasks[attempt.task] if attempt.stage == 0 and self.step.tasks else None
@@ -176,7 +176,7 @@ class StepTasks:
             planned = [span.planned_bytes for span in spec.spans]
             if planned and None not in planned:
                 total = sum(filter(None, planned))
-        self.count(attempt, total)
+        self.count(attempt, total, is_kept=is_kept)
 
     def _result(self, attempt: AttemptId, data: bytes, counters: dict[str, int]) -> TaskResult:
         """Decodes a journaled task result, and fills in its output path and counters."""
@@ -234,7 +234,7 @@ class StepTasks:
             for task, number in enumerate(stage_ledger.attempts):
                 if number >= 0:
                     attempt = AttemptId(self.name, stage, task, number)
-                    self.count(attempt, self.results[stage, task].bytes_in)
+                    self.count_done(attempt, self.results[stage, task], is_kept=True)
                     self.deliver_result(stage, task)
 
     def shuffle_files(self) -> list[bytes]:
@@ -270,7 +270,9 @@ class StepTasks:
         spec = self.step.tasks[task] if attempt.stage == 0 and self.step.tasks else None
         spans = () if spec is None else spec.spans
         kind = "reduce" if spec is None else self.step.name
-        if (record := self.deaths.get(attempt)) is not None:
+        # A cluster reports a timeout before the worker has named its record, so that of an earlier attempt serves.
+        records = [record for other, record in self.records.items() if other[:3] == attempt[:3]]
+        if record := self.records.get(attempt) or (records and records[-1]):
             position = f", {unit_of(record[0])} {record[1]}" if spans else ""  # without spans, the record is a key
             location = shown(record[0]) + position
             return f"{kind} task {task} ({location})"

@@ -12,6 +12,7 @@ from mrcore.plan.physical.scans import Documents, Objects, Shuffled, Text
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.spec import KeyExtraction
+    from mrcore.plan.physical.input_splits import Splits
     from mrcore.plan.physical.parquet_scans import ParquetScan
     from mrcore.plan.physical.sizing import Sizing
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
@@ -105,14 +106,24 @@ def _show_inputs(graph: StageGraph, sizing: Sizing, map_outputs: list[str]) -> l
     items = [source.read for stage in graph.stages for source in stage.sources if isinstance(source.read, Objects)]
     lines += [f"input      {len(read.items):,} in-memory items" for read in items]
     for (index, number), splits in sizing.splits.items():
-        bound = "about" if splits.is_equal else "at most"
-        size = f"{bound} {splits.split_bytes:,} bytes each" if splits.split_bytes else "one per file"
         source = graph.stages[index].sources[number]
         contents = "documents" if isinstance(source.read, Documents) else _show_files(source) + map_outputs[index]
-        lines.append(f"map        {show_tasks(len(splits.tasks))}, {size}: {contents}")
+        lines.append(f"map        {show_tasks(len(splits.tasks))}, {_show_split_sizes(splits)}: {contents}")
         if splits.scan is not None:
             lines.append(f"scan       {_show_scan(splits.scan, len(splits.inputs))}")
     return lines
+
+
+def _show_split_sizes(splits: Splits) -> str:
+    """Returns the dry-run text with the number of input bytes that the smallest and the largest map task read."""
+    spans = [span for task in splits.tasks for span in task]
+    if not spans or any(span.is_stream or span.piece for span in spans):  # a piece is a range of decompressed text
+        return f"at most {splits.split_bytes:,} bytes each" if splits.split_bytes else "one per file"
+    sizes = [sum([span.stop - span.start for span in task]) for task in splits.tasks]
+    text = f"{min(sizes):,} to {max(sizes):,} bytes" if min(sizes) < max(sizes) else f"{sizes[0]:,} bytes"
+    if len(sizes) > 1:
+        text += " each"
+    return text if splits.split_bytes else f"one per file, {text}"
 
 
 def _show_scan(scan: ParquetScan, files: int) -> str:

@@ -41,6 +41,8 @@ class Progress(msgspec.Struct, frozen=True):
         status: the last status that a user function reported.
         slow: the records that user functions have been processing for a long time, longest first.
         operators: the operators of the running stage, such as ``read_csv, filter, group_by``.
+        kept_bytes: the part of ``bytes_in`` that an earlier run has processed, if this run resumes it.
+        startup_seconds: the part of ``seconds`` that passed before the first task started.
     """
 
     stage: str = ""
@@ -57,13 +59,16 @@ class Progress(msgspec.Struct, frozen=True):
     status: str = ""
     slow: tuple[RecordAtWork, ...] = ()
     operators: str = ""
+    kept_bytes: int = 0
+    startup_seconds: float = 0.0
 
     @property
     def seconds_left(self) -> float | None:
-        """The estimated seconds until all input is read, at the average speed so far; None if unknown."""
-        if not self.bytes_in or self.number != 1 or self.bytes_in >= self.input_bytes:
+        """The estimated seconds until all input is read, at the average speed of this run's tasks; None if unknown."""
+        read_bytes = self.bytes_in - self.kept_bytes
+        if read_bytes <= 0 or self.number != 1 or self.bytes_in >= self.input_bytes:
             return None
-        return (self.input_bytes - self.bytes_in) * self.seconds / self.bytes_in
+        return (self.input_bytes - self.bytes_in) * (self.seconds - self.startup_seconds) / read_bytes
 
 
 class _Stage:
@@ -95,20 +100,24 @@ class ProgressMeter:
         self._planned = 0
         self._input_bytes = 0
         self._bytes = 0
+        self._kept_bytes = 0
         self._failed = 0
         self._workers: dict[str, RecordAtWork | None] = {}
         self._status = ""
         self._began_s = time.monotonic()
+        self._first_attempt_s: float | None = None
         self._ended_s: float | None = None
 
     def read(self, event: JobEvent) -> None:
         """Updates the progress with one event."""
         match event:
-            case Consumed(size):
+            case Consumed(size, is_kept):
                 self._bytes += size
+                self._kept_bytes += size if is_kept else 0
             case AttemptEnded():
                 self._end_attempt(event)
             case AttemptBegan(attempt):
+                self._first_attempt_s = self._first_attempt_s or time.monotonic()
                 self.speculative += event.speculative
                 self._current = self._stages.get((attempt.job, attempt.stage), self._current)
             case StageBegan():
@@ -172,6 +181,8 @@ class ProgressMeter:
             failed=self._failed,
             status=self._status,
             slow=tuple(slow),
+            kept_bytes=self._kept_bytes,
+            startup_seconds=seconds if self._first_attempt_s is None else self._first_attempt_s - self._began_s,
         )
         if stage is None:
             return job_progress

@@ -99,6 +99,8 @@ class ResumableSink(Sink, Protocol):
     """A sink whose job can be resumed: a directory, or a prefix in an object store."""
 
     may_resume: bool  # the user asked to resume an interrupted job
+    discards_work: bool  # set before open(): the job starts over although may_resume is set
+    has_discarded_failed_work: bool  # valid after open()
     upload: str  # the URL prefix to which tasks upload their parts; empty if they write local files
     has_begun_commit: bool  # the commit has changed the destination in a way that undo() cannot roll back
 
@@ -117,6 +119,22 @@ class ResumableSink(Sink, Protocol):
 
     def replace_finished(self) -> None:
         """Lets the job replace the complete output that :meth:`find_finished` has found, as ``overwrite`` does."""
+        ...
+
+    def stored_identity(self) -> bytes | None:
+        """Returns the identity file of an unfinished job, if the destination stores it outside the work directory."""
+        ...
+
+    def has_failed_work(self) -> bool:
+        """Whether the destination holds the kept work of a run that failed. Any run may discard such work."""
+        ...
+
+    def mark_failed(self, *, has_failed: bool) -> None:
+        """Records whether the work is that of a failed run; call it after :meth:`open`. Ignores write errors."""
+        ...
+
+    def obstacle_to_resuming(self) -> str:
+        """Returns what the user must change before a run can resume from here; empty if nothing."""
         ...
 
 

@@ -10,12 +10,13 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import shlex
 import stat
 
 import msgspec
 
 from mrcore.engine.spec import TaskResult
-from mrcore.errors import OutputExistsError, UsageError, reason, shown
+from mrcore.errors import MrcoreError, OutputExistsError, UsageError, reason, shown
 from mrcore.formats.discovery.inputs import (
     OUTPUT_IDENTITY,
     OUTPUT_MANIFEST,
@@ -29,12 +30,13 @@ from mrcore.runtime.sinks.part_names import with_names
 from mrcore.runtime.sinks.publication import Publication
 from mrcore.runtime.sinks.separation import regular_file, regular_files
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
-from mrcore.storage.filesystem.files import write_error, writing
+from mrcore.storage.filesystem.files import closing_fd, write_error, writing
 from mrcore.storage.filesystem.locks import lock_file
 from mrcore.storage.filesystem.ownership import open_own_file, open_own_folder, others_may_write, why_not_own
 from mrcore.storage.filesystem.removal import list_names, remove_empty
 from mrcore.storage.intermediate.work_files import (
     DONE,
+    FAILED,
     MOVES,
     OLD,
     Remedies,
@@ -76,6 +78,8 @@ class DirectorySink:
     ending = ""
     upload = ""
     has_begun_commit = False
+    discards_work = False
+    has_discarded_failed_work = False
 
     def __init__(
         self, path: bytes, *, overwrite: bool = False, resume: bool = False, spelling: Spelling = COMMAND
@@ -137,6 +141,28 @@ class DirectorySink:
         """Lets the job replace the complete output that :meth:`find_finished` has found, as ``overwrite`` does."""
         self._overwrite = True
 
+    def stored_identity(self) -> None:
+        """Returns None, because the identity of an unfinished job is in the work directory."""
+
+    def has_failed_work(self) -> bool:
+        """Whether ``_work`` holds the kept work of a run that failed."""
+        return os.path.lexists(self._path_in_output(OUTPUT_WORK, FAILED))
+
+    def mark_failed(self, *, has_failed: bool) -> None:
+        """Records whether the work is that of a failed run. Without the marker, it is that of an interrupted run."""
+        with contextlib.suppress(OSError, MrcoreError):
+            if has_failed:
+                self._write(FAILED, b"")
+            else:
+                os.unlink(self._path_in_output(OUTPUT_WORK, FAILED))
+
+    def obstacle_to_resuming(self) -> str:
+        """Returns a request to restrict the directory's permissions if other users may write to it; else empty."""
+        with contextlib.suppress(OSError), closing_fd(os.open(self.path, os.O_RDONLY | os.O_DIRECTORY)) as fd:
+            if others_may_write(os.fstat(fd), fd):
+                return f"other users may write to the directory (chmod go-w {shlex.quote(shown(self.path))})"
+        return ""
+
     def _check_part(self, part: Part) -> None:
         """Raises OutputExistsError unless the part is a regular file with the size that the manifest records."""
         name = os.fsencode(part.file)
@@ -156,6 +182,7 @@ class DirectorySink:
         """Creates and claims the output directory, and returns its work directory, ``_work``."""
         # Reset the state: a job that is rerun opens the sink again.
         self.resumed = False
+        self.has_discarded_failed_work = False
         self._created_directories = []
         self._parts = []
         check_output(self.path)
@@ -173,21 +200,24 @@ class DirectorySink:
         with writing(self.path):
             self._create_directories(self.path)
             existing_names = list_names(self.path)
-        if existing_names and not self._overwrite and not (self.may_resume and OUTPUT_WORK in existing_names):
-            raise self._output_exists_error(existing_names)
+        has_failed_work = OUTPUT_WORK in existing_names and self.has_failed_work()
+        obstacles = [name for name in existing_names if not (has_failed_work and name == OUTPUT_WORK)]
+        if obstacles and not self._overwrite and not (self.may_resume and OUTPUT_WORK in existing_names):
+            raise self._output_exists_error(obstacles)
         self._load_manifest(self._path_in_output(OUTPUT_MANIFEST))
         if OUTPUT_WORK not in existing_names:
             self._check_name_conflicts(existing_names)
             self._restrict_permissions()
             return WorkDir(self._path_in_output(OUTPUT_WORK), named=True)
-        lock = self._claim(alone=self.may_resume)
+        resumes = self.may_resume and not self.discards_work
+        lock = self._claim(alone=resumes)
         try:
             self._load_manifest(self._path_in_output(OUTPUT_WORK, OUTPUT_MANIFEST))
             self._check_name_conflicts(existing_names)
         except BaseException:
             os.close(lock)
             raise
-        if self.may_resume:
+        if resumes:
             # Files of an older output that the interrupted commit had moved aside.
             for name in _names_of_old(self._path_in_output(OUTPUT_WORK)):
                 os.unlink(self._path_in_output(OUTPUT_WORK, name))
@@ -195,6 +225,7 @@ class DirectorySink:
             self.resumed = True
             return WorkDir(self._path_in_output(OUTPUT_WORK), lock, named=True)
         self._remove_work(lock)
+        self.has_discarded_failed_work = has_failed_work
         return WorkDir(self._path_in_output(OUTPUT_WORK), named=True)
 
     def _path_in_output(self, *names: bytes) -> bytes:
@@ -451,7 +482,7 @@ class DirectorySink:
         self._publication.put_aside([name for name in old_names if os.path.lexists(self._path_in_output(name))])
 
     def undo(self) -> None:
-        """Removes the published files, and restores the earlier output."""
+        """Takes the published files back, and restores the earlier output."""
         self._publication.undo()
 
     def abandon(self) -> None:

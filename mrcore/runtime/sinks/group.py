@@ -80,6 +80,16 @@ class SinkGroup:
         return self.main is not None and self.main.is_resumable
 
     @property
+    def resumable_sinks(self) -> list[ResumableSink]:
+        """The sinks that write to a directory or to a store prefix."""
+        return [*filter(None, map(resumable, self.sinks))]
+
+    @property
+    def writes_dataset(self) -> bool:
+        """Whether a sink writes a cluster dataset, so that the job cannot be resumed."""
+        return bool(self._datasets)
+
+    @property
     def folders(self) -> list[bytes]:
         """The output directories and store prefixes of the resumable sinks."""
         return [sink.path for sink in self.sinks if sink is not None and sink.is_resumable and sink.path is not None]

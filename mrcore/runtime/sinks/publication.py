@@ -14,7 +14,7 @@ import stat
 from mrcore.formats.discovery.inputs import OUTPUT_IDENTITY, OUTPUT_MANIFEST, OUTPUT_MARKER, OUTPUT_SKIPPED
 from mrcore.storage.filesystem.files import publish, sync_directory, writing
 from mrcore.storage.inputs.mapped import sample
-from mrcore.storage.intermediate.work_files import MOVES, OLD, unmanaged_path_error
+from mrcore.storage.intermediate.work_files import DONE, MOVES, OLD, unmanaged_path_error
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ class Publication:
         self._folder = folder
         self._work = work
         self._elsewhere = elsewhere
-        self._published: list[bytes] = []
+        self._published: dict[bytes, bytes] = {}  # the path in the work directory, by published path
         self._created_directories: list[bytes] = []
         # (original name, name in the work directory) of each replaced file.
         self._replaced: list[tuple[bytes, bytes]] = []
@@ -70,7 +70,7 @@ class Publication:
             self._create_directories(subdirectory)
         if os.path.lexists(target):
             raise unmanaged_path_error(target, "no mrcore manifest lists it", self._elsewhere)
-        self._published.append(target)
+        self._published[target] = source
         publish(source, target)
         return target
 
@@ -91,13 +91,16 @@ class Publication:
         self._replaced.clear()
 
     def undo(self) -> None:
-        """Removes the published files, and restores the earlier output."""
+        """Moves the published files back into the work directory, and restores the earlier output."""
         manifest = self._path_in_output(OUTPUT_MANIFEST)
         other_files = [path for path in reversed(self._published) if path != manifest]
         # Remove the manifest last, because it proves which files belong to mrcore.
         for path in (*other_files, *(path for path in self._published if path == manifest)):
-            with contextlib.suppress(OSError):
-                os.unlink(path)
+            try:
+                os.rename(path, self._published[path])  # a resumed run needs the parts again
+            except OSError:  # on a full disk, a rename can fail where a removal succeeds
+                with contextlib.suppress(OSError):
+                    os.unlink(path)
         for directory in reversed(self._created_directories):
             with contextlib.suppress(OSError):
                 os.rmdir(directory)
@@ -107,6 +110,9 @@ class Publication:
                 os.makedirs(os.path.dirname(self._path_in_output(name)), exist_ok=True)
                 os.rename(os.path.join(self._work, backup_name), self._path_in_output(name))
         self._published.clear()
+        for name in (DONE, MOVES):  # they would make a later run take the earlier output for this job's
+            with contextlib.suppress(OSError):
+                os.unlink(os.path.join(self._work, name))
 
     # ---- subdirectories-----------------------------------------------------------------------
 

@@ -4,6 +4,7 @@ See ``docs/internals/design/stores.md``. An unfinished job has these objects::
 
     _work/lease-N             see mrcore.storage.stores.lease
     _work/ID/job.tmp          the work marker, which exists as long as the staged parts do
+    _work/ID/failed.tmp       exists while the work is that of a failed run, which any run may discard
     _work/ID/journal-R-N.tmp  see mrcore.runtime.sinks.store_journal
     _work/ID/RANDOM.tmp       a staged part, uploaded by an attempt
     _work/ID/manifest.tmp     the pending manifest, written after _SUCCESS is deleted and before any new part
@@ -70,10 +71,11 @@ WORK = "_work/"
 CLEANUP_TIMEOUT_S = 5.0  # how long a failed job waits for its staged objects to be removed
 LEASE_RELEASE_TIMEOUT_S = 1.0  # how long a job that keeps its work waits for its lease to be released
 _METADATA_OBJECT_NAMES = tuple([name.decode() for name in METADATA_FILE_NAMES])
-_STAGED = rf"_work/[0-9a-f]{{32}}/(?:(?:[0-9a-f]{{32}}|job|manifest)\.tmp|{BATCH})"
+_STAGED = rf"_work/[0-9a-f]{{32}}/(?:(?:[0-9a-f]{{32}}|job|failed|manifest)\.tmp|{BATCH})"
 # Temporary files left by a killed writer, in a store that writes by renaming.
 _PARTIAL_UPLOAD_PATTERN = r"(?:.*/)?\.[^/]+\.[0-9a-f]{16}\.mrcore"
 _ID = "result-id"
+_FAILED = "failed.tmp"
 
 
 class StoreSink:
@@ -91,6 +93,8 @@ class StoreSink:
     is_resumable = True
     is_final = True
     ending = ""
+    discards_work = False
+    has_discarded_failed_work = False
 
     def __init__(self, url: str, *, overwrite: bool, resume: bool, spelling: Spelling) -> None:
         check_flags(overwrite, resume, spelling)
@@ -106,6 +110,7 @@ class StoreSink:
         self.has_begun_commit = False
         self._is_committed = False
         self._has_leftovers = False
+        self._is_marked_failed = False
         self.is_restored = False
         self.journal: StoreJournal
         self._lease: Lease
@@ -177,6 +182,32 @@ class StoreSink:
         """Lets the job replace the complete output that :meth:`find_finished` has found."""
         self._overwrite = True
 
+    def has_failed_work(self) -> bool:
+        """Whether the prefix holds the kept work of a run that failed."""
+        access.refresh()
+        access.check_writable(self._url)
+        return _has_failed_work(self._list(WORK))
+
+    def mark_failed(self, *, has_failed: bool) -> None:
+        """Records whether the work is that of a failed run, unless the store does not answer in time."""
+        url = self.upload + _FAILED
+        if has_failed == self._is_marked_failed:
+            return
+        self._is_marked_failed = has_failed
+        request = Request(lambda: access.put(url, b"", guard=self._lease.check) if has_failed else access.delete([url]))
+        try:
+            request.wait(CLEANUP_TIMEOUT_S)
+        finally:
+            request.cancel()
+
+    def obstacle_to_resuming(self) -> str:
+        """Returns an empty string, because any run with access to the prefix can resume from it."""
+        return ""
+
+    @property
+    def _resumes(self) -> bool:
+        return self.may_resume and not self.discards_work
+
     def stored_identity(self) -> bytes | None:
         """Returns the identity file in an interrupted job's journal, for planning before the lease is acquired."""
         access.refresh()
@@ -210,7 +241,7 @@ class StoreSink:
                 remedy = f"add {self.spelling.single} {self.spelling.overwrite} to replace it, or {self._elsewhere}"
                 raise OutputExistsError(f"output is an object, not a prefix: {shown(self.path)}: {remedy}")
         work = self._begin(tmp)
-        may_keep = self.may_resume and bool(work.name)
+        may_keep = self._resumes and bool(work.name)
         try:
             with interruptible():
                 self._claim(work)
@@ -241,7 +272,7 @@ class StoreSink:
     def _claim(self, work: _StoreWorkDir) -> None:
         """Acquires the lease and opens the journal, then either resumes the staged work or discards it."""
         previous_owner = work.owner
-        if not (self.may_resume and previous_owner):
+        if not (self._resumes and previous_owner):
             work.name = os.urandom(16).hex()
             work.owner = work.name
             work.clear()
@@ -258,14 +289,16 @@ class StoreSink:
         if self._replaceable_parts(listing) or SUCCESS in listing:
             access.delete([f"{self._url}{WORK}{work_id}/{os.urandom(16).hex()}.tmp"])
         guard_url(self.path, claims=True)
-        for marker in [key for key in _staged_names(listing) if key.endswith(MARKER) and not self.may_resume]:
+        for marker in [key for key in _staged_names(listing) if key.endswith(MARKER) and not self._resumes]:
             # Check before deleting these staged parts, which may be the only complete result.
             check_copy(self._url + marker.removesuffix(MARKER))
         self._open_journal(work, listing)
+        self._is_marked_failed = self.resumed and _has_failed_work(listing)
+        self.has_discarded_failed_work = not self.resumed and _has_failed_work(listing)
         if self.resumed:
             self._remove_staged([key for key in listing if not key.startswith(WORK)], keeps_coming=True)
             return
-        if self.may_resume and any(key.endswith(MARKER) for key in _staged_names(listing)):
+        if self._resumes and any(key.endswith(MARKER) for key in _staged_names(listing)):
             note(
                 f"{shown(self.path)}: the journal of the interrupted job is not in {shown(work.path)}: the whole job "
                 "runs again"
@@ -280,7 +313,7 @@ class StoreSink:
 
         The local work directory is restored from the journal, unless the last run used this same directory.
         """
-        work_id, run, earlier = self._find_work(listing if self.may_resume else {}, work.name)
+        work_id, run, earlier = self._find_work(listing if self._resumes else {}, work.name)
         local_state = work.name, work.owner, read_own_file(work.file("identity"))
         # New work never reuses an ID, because a driver that lost its lease may still delete objects under it.
         work.name = work_id or os.urandom(16).hex()
@@ -341,7 +374,10 @@ class StoreSink:
         may_resume = self.may_resume and (is_unfinished or (again and SUCCESS not in listing))
         if not listing or self._overwrite or may_resume:
             return
-        if is_unfinished and not _is_complete(listing):
+        if _has_failed_work(listing):
+            if all(name.startswith(WORK) for name in listing):
+                return
+        elif is_unfinished and not _is_complete(listing):
             remedy = (
                 f"if it was interrupted, continue it with {spelling.resume}, or start over with {spelling.overwrite}"
             )
@@ -514,6 +550,10 @@ class StoreSink:
 def _staged_names(listing: Iterable[str]) -> list[str]:
     """Returns the names in a listing that are mrcore's staged objects under ``_work/ID/``."""
     return [name for name in listing if name.startswith(WORK) and re.fullmatch(_STAGED, name)]
+
+
+def _has_failed_work(listing: Iterable[str]) -> bool:
+    return any(name.endswith(_FAILED) for name in _staged_names(listing))
 
 
 def _is_complete(listing: Collection[str]) -> bool:

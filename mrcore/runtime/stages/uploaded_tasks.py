@@ -17,7 +17,7 @@ from mrcore.engine.spec import NO_DOCUMENT, NO_KEYS
 from mrcore.engine.store_tasks import read_receipt
 from mrcore.errors import BadRecordError, CorruptionError, shown
 from mrcore.executors.base import with_last_specs
-from mrcore.executors.job_events import Consumed
+from mrcore.executors.job_events import Consumed, TasksKept
 from mrcore.runtime.sinks.store_journal import Batch, DoneTask
 from mrcore.storage.outputs.partfile import PartWriter, read_part
 
@@ -73,6 +73,9 @@ class JournaledStep:
         steps = self._steps
         steps.execution.save_to_stores()
         counts = len(step.tasks), step.merge.tasks if step.merge else 0
+        for half in (0, 1) if self._journaled_tasks else ():
+            kept = [task for task in self._journaled_tasks if task[0] == half]
+            steps.execution.control.say(TasksKept(self._number, half, len(kept), has_work_left=False))
         # If the journal has every task, the executor need not run the step.
         if (
             self._journaled_tasks
@@ -144,5 +147,5 @@ class JournaledStep:
             problem = f"it has no record of the uploaded part of {self._step.name} task {task}"
             raise CorruptionError(f"corrupt journal: {shown(self._upload)}: {problem}: run the job again")
         if half == 0 and self._step.reads_input and self._step.tasks[0].code is None:  # else the executor counts it
-            self._steps.execution.control.say(Consumed(entry.result.bytes_in))
+            self._steps.execution.control.say(Consumed(entry.result.bytes_in, is_kept=True))
         return replace(entry.result, output=path)

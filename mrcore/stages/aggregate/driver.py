@@ -262,6 +262,7 @@ class AggregateTasks(StageTasks):
             return None
         from mrcore.runtime.stages.csv_splits import confirmed, count_verified
 
+        self.steps.execution.record_plan_without_skips(self.index)
         reduces = self.reduce_specs(())
 
         def reduces_if_right(maps: Sequence[TaskResult]) -> list[TaskSpec]:

@@ -58,6 +58,7 @@ def run_in_place(steps: StageSteps, index: int, rows: Pipeline, reduce: TaskSpec
     partition_rows = [sum(counts) for counts in zip(*[part.sizes for part in parts], strict=True)]
     if (bounds := _balanced_bounds(partition_rows, steps.sizing.slots)) is None:
         return None
+    steps.execution.record_plan_without_skips(index)
     source = replace(rows.scan, spans=tuple([span for spans in rows.splits for span in spans]))
     specs = [
         TaskSpec(

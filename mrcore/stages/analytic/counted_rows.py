@@ -85,6 +85,7 @@ def count_rows(steps: StageSteps, index: int, number: int) -> CountedRows:
     else:  # Only a copy gives the exact size of the rows, which determines the number of part files.
         rows = None if has_visible_parts(steps.graph, index) else _count_data_frame_rows(splits, read)
     if rows is not None:
+        steps.execution.record_plan_without_skips(index)
         steps.counters.add_own({"bytes_in": splits.size, "records_in": rows.rows})
         return rows
     parts = _copy_to_column_files(steps, index, row_sources(steps, index, number), read.columns)

@@ -383,6 +383,7 @@ class Passes(StageTasks):
         stays = not any(getattr(spec.target, "is_list", False) for spec in specs)
         assert isinstance(operator, CorpusTask)
         step = Step(operator.function, specs, stays=stays, **step_options)
+        self.steps.execution.record_pass(self.index, self._step, len(self.steps.numbers.of(self.index)))
         results, _ = self.steps.run(self.index, step, take, phase=operator.function, checks_skipped=not is_partial)
         if not step.is_interim:
             self._unread += [result.output for result in results]

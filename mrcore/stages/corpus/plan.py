@@ -171,12 +171,28 @@ class CorpusStage(StageKind, frozen=True):
         return (*modules, "pyarrow", "corpus.tables") if has_tables else modules
 
     def identity(self, graph: StageGraph, index: int) -> StageIdentity:
-        if not self.calls_user:
-            return StageIdentity(has_rows=True, choices=[], work=[graph.stages[index].work_repr(self.job)])
-        from mrcore.engine.python.fingerprint import fingerprint
+        job = self.job
+        models: dict[int, str] = {}  # the fingerprint of each user function, by the index of its filter
+        for number, step in enumerate(job.filters):
+            if isinstance(step, Score | Rewrite):
+                from mrcore.engine.python.fingerprint import fingerprint
 
-        models = [fingerprint(plan.compile()) for plan in self.task_plans(graph, index)]
-        return StageIdentity(has_rows=True, choices=[], work=[repr(self.job), *models])
+                models[number] = fingerprint(step.model.task_plan.compile())
+        passes = [[repr(step), models.get(number, "")] for number, step in enumerate(job.filters)]
+        if passes:
+            passes[0].append(self._common_to_passes())
+        work = [repr(job), *models.values()] if models else [graph.stages[index].work_repr(job)]
+        return StageIdentity(has_rows=True, choices=[], work=work, passes=passes)
+
+    def _common_to_passes(self) -> str:
+        """Returns what every pass depends on, even if it comes from a later step."""
+        job = self.job
+        # These determine the splits, and so the documents' positions; see split_input().
+        splitting = self.calls_user or (self.slowdown > 1, bool(getattr(job.end, "compression", "")))
+        sources = job.shuffle.sources if isinstance(job.shuffle, Mix) else ()
+        # A pass validates the fields of all steps, and logs more about each removal for a mark or an HTML report.
+        fields = sorted({getattr(step, "field", "text") for step in job.steps})
+        return repr((job.form, job.extracts, job.extraction, splitting, sources, fields, job.mark, job.html))
 
     def manifest(self, graph: StageGraph) -> dict[str, object]:
         """Returns the manifest of the corpus steps, which describe the job even if other stages produce their input."""

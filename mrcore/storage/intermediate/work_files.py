@@ -27,13 +27,15 @@ if TYPE_CHECKING:
 SOCKET = b"socket"
 _FILES = (
     rb"(?:lock|disk|identity|socket|documents|items-\d+|program-\d+|best-\d+|merged-\d+|typed-\d+|copy-\d+|result|final|done"
-    rb"|result-id|tables|steps-\d+|ranges-\d+|lines-\d+-\d+|data-.+|text-(?:lock|[0-9a-f]{32})(?:\.text|\.asked)?"
+    rb"|failed|result-id|tables|steps-\d+|ranges-\d+|lines-\d+-\d+|data-.+|text-(?:lock|[0-9a-f]{32})(?:\.text|\.asked)?"
     rb"|(?:old-)?(?:_SUCCESS|_manifest\.json|_identity|_skipped\.jsonl)|old-part-\d+|moves"
     rb"|cluster(?:-\d+(?:-m)?)?|sent-[0-9a-f]+|j[0-9a-f]{24}-p\d[0-9a-z.@-]*"  # files of cluster jobs
     rb"|items|number|top|piece-\d+)(?:\.new|\.merge-\d+)?"  # mrcore 0.2 used the last four
 )
 DONE = b"done"
 """Exists once every part file is published. It is removed last, because it proves that the job is complete."""
+FAILED = b"failed"
+"""Exists while the work is that of a failed run. It is removed last too, because it lets any run remove the rest."""
 MOVES = b"moves"
 """Lists the files that were about to be published in directories; see :mod:`mrcore.runtime.sinks.publication`."""
 OLD = b"old-"
@@ -145,7 +147,7 @@ def remove_known(fd: int, path: bytes, but: bytes = b"") -> None:
     Raises:
         OSError: something cannot be removed.
     """
-    for name in sorted(_names(fd), key=lambda name: name == DONE):
+    for name in sorted(_names(fd), key=lambda name: name in (DONE, FAILED)):
         if kind_of_file(name) is FileKind.JOURNAL:
             _remove_journal(fd, path, name)
         elif _is_program_folder(name):
@@ -156,7 +158,7 @@ def remove_known(fd: int, path: bytes, but: bytes = b"") -> None:
 
 
 def remove_steps(fd: int, path: bytes, but: Container[int]) -> None:
-    """Removes the journals and outputs of all steps not in ``but`` from an open work directory.
+    """Removes the journals, results and outputs of all steps not in ``but`` from an open work directory.
 
     Raises:
         OSError: something cannot be removed.
@@ -164,6 +166,8 @@ def remove_steps(fd: int, path: bytes, but: Container[int]) -> None:
     for name in _names(fd):
         if _is_program_folder(name):  # left by a killed attempt, whose number a resumed job may reuse
             remove_tree(os.path.join(path, name), ignore_errors=True)
+        if (results := re.fullmatch(rb"cluster-(\d+)(?:-m)?", name)) and int(results[1]) not in but:
+            os.unlink(name, dir_fd=fd)
         kind = kind_of_file(name)
         step = parse_step(os.fsdecode(name).removeprefix("journal-").partition(".")[0])
         if kind is FileKind.OTHER or step is None or step[0] in but:
