@@ -50,12 +50,14 @@ VARIABLES = (
     "KAFKA_CONFIG",
     "LINK",
     "RAW_CONTROL_CHARS",
+    "RAY_TMP",
     "SERVER",
     "SPLIT_ADVICE",
     "STRICT_REPLAY",
     "TOKEN",
     "TOKEN_FILE",
     "TRACEBACK",
+    "TRANSLATE",
     "WORKER_WAIT",
 )
 """The documented ``MRCORE_...`` variables; the others pass between mrcore's own processes."""
