@@ -421,3 +421,109 @@ LIBRARIES = {
 def write_inputs_of_0_11(folder):
     for name, content in INPUTS_OF_0_11.items():
         write_input(folder / name, content)
+
+
+# ---- since 0.12.0: the remaining kinds of stages, chains of corpus steps, skipped records and translated mappers ----
+
+JOBS_OF_0_12 = """\
+import mrcore as mr
+
+
+class Spending(mr.KeyedProcess):
+    def on_row(self, key, row, ctx):
+        ctx.state = (ctx.state or 0) + row["cost"]
+        yield {"shop": key, "spent": ctx.state}
+
+
+def spending(inputs):
+    orders = mr.read_csv(inputs).with_time("ts")
+    return orders.group_by("shop").process(Spending(), schema="shop string, spent float")
+
+
+def with_rates(inputs):
+    orders = mr.read_csv(inputs).select("ts", "shop").with_time("ts")
+    return orders.join_asof(mr.read_csv("rates.csv").with_time("ts"), on="ts", by="shop").select("shop", "rate")
+
+
+def without_banner(text):
+    return None if text == "Accept cookies" else text.removeprefix("Accept cookies ")
+
+
+def lengths(texts):
+    return [len(text) for text in texts]
+
+
+def cleaned(inputs):
+    return mr.read_jsonl(inputs).rewrite(without_banner).dedup().score(lengths, column="length", min=5)
+
+
+def parsed(line):
+    name, number = line.split()
+    return name, int(number)
+
+
+def totals(inputs):
+    return mr.read_text(inputs, encoding="utf-8").map(parsed).reduce_by_key(mr.Sum())
+
+
+class Words(mr.MapReduce):
+    encoding = "utf-8"
+
+    def map(self, line, ctx):
+        for word in line.split():
+            yield word, 1
+
+    def reduce(self, word, ones, ctx):
+        yield word, len(list(ones))
+
+
+class SummedWords(mr.MapReduce):
+    encoding = "utf-8"
+    combine = mr.Sum()
+
+    def map(self, line, ctx):
+        for word in line.split():
+            yield word, 1
+"""
+POSTS = {
+    "first": "The first post.",
+    "banner": "Accept cookies",
+    "second": "Accept cookies The second post.",
+    "short": "Hi",
+    "copy-of-first": "Accept cookies The first post.",
+    "third": "The third post.",
+    "copy-of-second": "The second post.",
+    "fourth": "Accept cookies The last post.",
+}
+POST_LINES = [json.dumps({"id": name, "text": text}) + "\n" for name, text in POSTS.items()]
+READINGS = ("a 1\nb one\nb 2\n", "a 10\nb 20\n", "a 100\nb two\nb 200\nnothing\n", "a 1000\nb three\nb 2000\n")
+"""``parsed`` raises at four lines."""
+REPEATED_LINES = 5_000
+INPUTS_OF_0_12 = {
+    "kinds.py": JOBS_OF_0_12,
+    "rates.csv": "ts,shop,rate\n2026-03-01T00:00:00,a,1\n2026-03-02T12:00:00,a,2\n2026-03-03T00:00:00,b,3\n",
+}
+for _number in range(4):
+    INPUTS_OF_0_12 |= {
+        f"posts/{_number}.jsonl": "".join(POST_LINES[2 * _number : 2 * _number + 2]),
+        f"readings/{_number}.txt": READINGS[_number],
+        f"repeated/{_number}.txt": "to be or not to be\n" * REPEATED_LINES,
+    }
+SKIPPING = "run kinds.py:totals readings -R 3 --skip-bad 4"
+CORPUS_CHAIN = "run kinds.py:cleaned posts --like-input"
+INTERRUPTED_OF_0_12 = {
+    "process-in-map": ("run kinds.py:spending orders", IN_MAP),
+    "process-in-write": ("run kinds.py:spending orders", r"p1\.0\.0\.\d+"),
+    "asof-join": ("run kinds.py:with_rates orders", r"p2\.0\.0\.\d+"),
+    "chain-in-score": (CORPUS_CHAIN, r"p3\.0\.2\.\d+"),
+    "chain-in-write": (CORPUS_CHAIN, r"p4\.0\.2\.\d+"),
+    "skipped-in-map": (SKIPPING, r"p0\.0\.2\.3"),  # the task has skipped one line, and has failed once at another
+    "skipped-in-reduce": (SKIPPING, IN_REDUCE),
+    "counted-ones": ("run kinds.py:Words repeated -R 3", IN_MAP),
+    "translated-mapper": ("run kinds.py:SummedWords repeated -R 3", IN_MAP),
+}
+
+
+def write_inputs_of_0_12(folder):
+    for name, content in INPUTS_OF_0_12.items():
+        write_input(folder / name, content)

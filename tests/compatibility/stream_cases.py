@@ -518,6 +518,7 @@ def cases_of(release):
 UPGRADED = {
     "0.9.0": ("tumbling", "sessions-late", "python-windows", "python-sessions", "python-groups", "pairs", "one-column"),
     "0.10.0": ("detected-windows", "numeric-header-groups", "odd-rows", "odd-series", "counts", "sessions"),
+    "0.11.0": ("prices-rows", "markers-windows", "times-filter", "dotted-capital-words", "process", "asof-join"),
 }
 """Streams that one release begins and a later one runs, so that the state has traces of both; by the first release."""
 

@@ -10,6 +10,7 @@ import inspect
 import json
 import pkgutil
 import re
+import sys
 import typing
 from collections import Counter
 from pathlib import Path
@@ -80,6 +81,7 @@ MODULES = (
     entries,
 )
 """Those whose constant ``VERSION`` is in :data:`WRITTEN`."""
+HAS_SAME_PYTHON = sys.version_info[:2] == (3, 11)  # as the releases had; another Python reuses no task
 SQLITE_USER_VERSION = slice(60, 64)  # in the header of a database
 
 
@@ -150,4 +152,15 @@ def test_each_operator_has_run_in_the_newest_fixture_of_streams():
 @pytest.mark.parametrize("release", releases_with("job_in_store"))
 def test_a_job_is_resumed_from_its_journal_in_a_store(release, tmp_path):
     done = store_job_case.run(unpack(release, "job_in_store", tmp_path), "resumed")
-    assert done.stdout == "[('be', 1), ('to', 2)]\n" and "resuming from the store" in done.stderr, done
+    assert done.stdout == "[('be', 1), ('to', 2)]\n", done
+    if HAS_SAME_PYTHON:
+        assert "resuming from the store; tasks whose uploads are kept: 2" in done.stderr
+
+
+@pytest.mark.parametrize("release", releases_with("tasks_in_store"))
+def test_a_job_runs_only_the_reduce_task_that_its_journal_in_a_store_lacks(release, tmp_path):
+    done = store_job_case.run(unpack(release, "tasks_in_store", tmp_path), "resumed", store_job_case.THREE_PARTS)
+    assert done.stdout == f"{[(letter, 2) for letter in 'abcdefghijkl']}\n", done
+    if HAS_SAME_PYTHON:
+        last_part = (tmp_path / "store/bucket/out/part-00002").read_text()
+        assert (tmp_path / "reduced").read_text().split() == last_part.split()[::2] != []

@@ -17,7 +17,9 @@ from mrcore.cli.tools.inspect import journal_lines, run_lines
 from mrcore.formats.typed_text import read_typed
 from mrcore.kernels.join.lookup import Lookup
 from mrcore.kernels.values.columns import Columns
+from mrcore.stages import KINDS
 from mrcore.storage.intermediate.column_file import read_batches
+from mrcore.storage.intermediate.runfile import RunReader
 from mrcore.storage.intermediate.table_file import map_table
 from mrcore.storage.outputs.manifest import read_parts
 from tests.compatibility import batch_cases as cases
@@ -256,9 +258,33 @@ RESUMED = {
 """What the note says, and how many tasks are left. Of all other jobs, no task is reused."""
 EITHER_WAY = ("enum", "near-dedup-of-text", "joined-pairs")
 """Jobs without rows whose results a release may correct. It may reuse their tasks, if the bytes are right."""
+FULLY_REUSED = ("0.12.0",)
+"""Releases that have today's revisions, so that every task that they have finished is reused."""
 COMMANDS = cases.INTERRUPTED | cases.INTERRUPTED_ROWS | cases.NEWER_INTERRUPTED | cases.INTERRUPTED_OF_0_11
+COMMANDS |= cases.INTERRUPTED_OF_0_12
+JOB_OF_KIND = {
+    "text": "in-reduce",
+    "aggregate": "rows",
+    "operators": "class",
+    "analytic": "window-function",
+    "keyed": "process-in-map",
+    "corpus": "chain-in-score",
+    "hadoop": "hadoop-in-reduce",
+}
 AMOUNTS = {shop: sum(row["amount"] for row in SALES if row["shop"] == shop) for shop in cases.CITIES}
+SPENDING = ["shop,spent"] + [
+    f"{shop},{spent}"
+    for days in range(1, 5)
+    for shop, spent in [("a", 14 * days - 3.5), ("b", 1200.0 * days), ("c", days / 4), ("a", 14.0 * days)]
+]
+REPEATED = {"to": 2, "be": 2, "or": 1, "not": 1}
+REPEATED_COUNTS = sorted(f"{word}\t{count * 4 * cases.REPEATED_LINES}" for word, count in REPEATED.items())
 LINES_OF = {
+    "asof-join": sorted(["shop,rate", *["a,1"] * 3, *["a,2"] * 5, *["b,"] * 2, *["b,3"] * 2, *["c,"] * 4]),
+    "counted-ones": REPEATED_COUNTS,
+    "translated-mapper": REPEATED_COUNTS,
+    "process-in-map": sorted(SPENDING),
+    "process-in-write": sorted(SPENDING),
     "broadcast-join": sorted([*["city,amount"] * 3, *(f"{cases.CITIES[shop]},{n}" for shop, n in AMOUNTS.items())]),
     "dedup": sorted(line.rstrip() for line in cases.DOCUMENT_LINES if '"copy"' not in line),
     "sort": sorted(LINES),
@@ -283,6 +309,43 @@ def unpack_interrupted(release, name, shell):
     return folder
 
 
+def journal_text(output):
+    journals = (output / "_work").glob("journal*/journal")
+    return "\n".join(line for path in journals for line in journal_lines(bytes(path), -1))
+
+
+def finished_tasks(output):
+    """Returns the step, stage and number of each task that the journal of an interrupted job has committed."""
+    return set(re.findall(r"AttemptCommitted\(job='(\w+)', stage=(\d+), task=(\d+)", journal_text(output)))
+
+
+def started_tasks(folder):
+    """Returns the same for each task that the only job in the history has started."""
+    (path,) = folder.glob("state/mrcore/jobs/*/events.jsonl")
+    events = map(json.loads, path.read_text().splitlines())
+    return {tuple(event["attempt"].split(".")[:3]) for event in events if event["event"] == "start"}
+
+
+def can_be_reused(name):
+    """Whether the digests of a job's stages are the same here as where the release wrote the fixture."""
+    words, _ = (COMMANDS | cases.INTERRUPTED_RULES)[name]
+    if "tokenizer.json" in words:  # a digest covers its absolute path
+        return False
+    return HAS_SAME_BYTECODE or ".py:" not in words
+
+
+def resume_and_check_reuse(release, name, shell):
+    """Resumes a job of the fixture, and returns the finished command."""
+    folder = unpack_interrupted(release, name, shell)
+    finished = finished_tasks(folder / name)
+    done = resume(shell, name)
+    assert done.status == 0, done
+    if release in FULLY_REUSED and can_be_reused(name):
+        assert f"the job was started with mrcore {release}: {REUSED}" in done.err.decode()
+        assert finished and not finished & started_tasks(folder)
+    return done
+
+
 def check_equal_to_fresh_run(shell, name):
     resumed = files_of(shell.folder / name)
     shutil.rmtree(shell.folder / name)
@@ -293,10 +356,9 @@ def check_equal_to_fresh_run(shell, name):
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize(("release", "name"), [case for case in cases_in("interrupted") if case[1] in COMMANDS])
 def test_an_interrupted_job_is_resumed_to_the_bytes_of_a_fresh_one(release, name, shell):
-    folder = unpack_interrupted(release, name, shell)
-    done = resume(shell, name)
-    assert done.status == 0, done
-    if release != mr.__version__:  # a format that is not released yet has a fixture of today's version
+    folder = shell.folder
+    done = resume_and_check_reuse(release, name, shell)
+    if release not in (*FULLY_REUSED, mr.__version__):  # an unreleased format has a fixture of today's version
         (told,) = re.findall(".*was started with.*", done.err.decode())
         assert re.search(f"{name}/?: the job was started with mrcore {release}: ", told)
         if name not in EITHER_WAY and (HAS_SAME_BYTECODE or not COMMANDS[name][0].startswith("run")):
@@ -309,15 +371,60 @@ def test_an_interrupted_job_is_resumed_to_the_bytes_of_a_fresh_one(release, name
 
 
 def test_each_job_was_interrupted_after_it_had_begun_its_output():
-    assert {name for release, name in cases_in("interrupted") if release == "0.11.0"} >= COMMANDS.keys()
+    found = set(cases_in("interrupted"))
+    assert found >= {("0.11.0", name) for name in COMMANDS.keys() - cases.INTERRUPTED_OF_0_12.keys()}
+    assert found >= {("0.12.0", name) for name in COMMANDS | cases.INTERRUPTED_RULES}
 
 
-@pytest.mark.parametrize("name", cases.INTERRUPTED_RULES)
-def test_a_resumed_job_repeats_the_stages_whose_rules_were_corrected(name, shell):
-    unpack_interrupted("0.11.0", name, shell)
-    done = resume(shell, name)
-    assert done.status == 0, done
+@pytest.mark.parametrize("kind", KINDS)
+def test_each_kind_of_stage_resumes_a_job_of_the_newest_fixture(kind, shell):
+    shell.env["PYTHONVERBOSE"] = "1"  # lists the imports; a job imports the drivers of only its own kinds
+    done = resume_and_check_reuse(releases_with("interrupted")[-1], JOB_OF_KIND[kind], shell)
+    assert f"import 'mrcore.stages.{kind}.driver'" in done.err.decode()
+    del shell.env["PYTHONVERBOSE"]
+    check_equal_to_fresh_run(shell, JOB_OF_KIND[kind])
+
+
+@pytest.mark.parametrize(
+    ("release", "name"), [case for case in cases_in("interrupted") if case[1] in cases.INTERRUPTED_RULES]
+)
+def test_a_resumed_job_repeats_the_stages_whose_rules_were_corrected(release, name, shell):
+    resume_and_check_reuse(release, name, shell)
     check_equal_to_fresh_run(shell, name)
+
+
+@pytest.mark.parametrize("name", ["chain-in-score", "chain-in-write"])
+@pytest.mark.parametrize("release", releases_since("0.12.0", "interrupted"))
+def test_a_resumed_chain_of_corpus_steps_keeps_the_texts_and_removals_of_its_earlier_passes(release, name, shell):
+    resume_and_check_reuse(release, name, shell)
+    texts = {"first": "The first post.", "second": "The second post.", "third": "The third post."}
+    texts["fourth"] = "The last post."
+    documents = mr.read_jsonl(shell.folder / name).collect(mr.Inline())
+    assert documents == [{"id": post, "text": text, "length": len(text)} for post, text in texts.items()]
+    listed = map(json.loads, (shell.folder / name / "_removed.jsonl").read_text().splitlines())
+    assert [(entry["id"], entry["rule"], entry.get("partial", False)) for entry in listed] == [
+        ("banner", "rewrite", False),
+        ("second", "rewrite", True),
+        ("short", "score", False),
+        ("copy-of-first", "duplicate", False),
+        ("copy-of-second", "duplicate", False),
+        ("fourth", "rewrite", True),
+    ]
+
+
+@pytest.mark.parametrize(("name", "skipped_before"), [("skipped-in-map", 3), ("skipped-in-reduce", 4)])
+@pytest.mark.parametrize("release", releases_since("0.12.0", "interrupted"))
+def test_records_that_were_skipped_before_the_interruption_count_once(release, name, skipped_before, shell, tmp_path):
+    """The job has four bad records and may skip four, so it fails if it counts one of them twice."""
+    (copy := tmp_path / "copy").mkdir()
+    assert journal_text(unpack(release, "interrupted", copy, name)).count("RecordSkipped(") == skipped_before
+    resume_and_check_reuse(release, name, shell)
+    assert sorted(mr.read_text(shell.folder / name).collect(mr.Inline())) == [b"a\t1111", b"b\t2222"]
+    listed = map(json.loads, (shell.folder / name / "_skipped.jsonl").read_text().splitlines())
+    assert [(entry["file"], entry["byte"]) for entry in listed] == [
+        (f"readings/{number}.txt", cases.READINGS[number].index(line))
+        for number, line in [(0, "b one"), (2, "b two"), (2, "nothing"), (3, "b three")]
+    ]
 
 
 @pytest.mark.parametrize("release", releases_with("interrupted"))
@@ -326,8 +433,14 @@ def test_the_run_files_of_interrupted_jobs_are_read_to_their_ends(release, tmp_p
     records = Counter()
     for path in unpack(release, "interrupted", tmp_path).glob("*/_work/p[0-9]*"):
         job = path.parents[1].name
-        is_opaque = (job, path.name) == ("window-function", "p1.0.0")  # only its operator can parse its blocks
-        if path.is_file() and path.read_bytes().startswith(b"mrcrun") and not is_opaque:
+        if not (path.is_file() and path.read_bytes().startswith(b"mrcrun")):
+            continue
+        # Only its operator can parse the blocks of a window function. The footers of keyed stages count no records.
+        if (job, path.name) == ("window-function", "p1.0.0") or job.startswith(("process-", "asof-join")):
+            with RunReader(bytes(path)) as reader:
+                for segment in reader.check_footer():
+                    assert sum(map(len, reader.blocks(segment))) == segment.raw_bytes
+        else:
             # Each record is checked, and decoded unless it has the raw bytes of Hadoop Streaming.
             head, *_ = run_lines(bytes(path), blocks=True, records=0 if job.startswith("hadoop") else -1)
             records[job] += int(re.search(r"(\d+) records", head)[1])

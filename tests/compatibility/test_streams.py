@@ -54,6 +54,15 @@ def test_only_a_new_stream_gets_corrected_expressions(name, tmp_path):
         assert written_rows(case.key) != expected()
 
 
+@pytest.mark.parametrize(("release", "name"), [case for case in cases_in("expression_streams") if case[0] != "0.11.0"])
+def test_a_stream_that_began_with_the_corrected_expressions_keeps_them(release, name, tmp_path):
+    case = expression_cases.CASES[name]
+    with same_everywhere(unpack(release, "expression_streams", tmp_path, name)):
+        assert start(case, 2).drain().is_drained
+        assert written_rows(case.key) == expected()
+        assert expected()["out"]
+
+
 WITH_FUNCTIONS = ("python-windows", "python-sessions", "pairs", "python-passing", "added-rows")
 
 
@@ -70,11 +79,13 @@ def test_a_killed_stream_with_functions_resumes_with_more_workers(release, name,
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.parametrize("name", stream_cases.GRAPH_CASES)
-def test_the_rows_of_a_fixture_are_those_of_a_stream_that_never_stops(name, tmp_path, monkeypatch):
-    # A new stream keeps late versions, unless it has the option that restores the rule of the fixtures.
-    monkeypatch.setattr(mr.Dataset, "join_asof", functools.partialmethod(mr.Dataset.join_asof, grace="0s"))
-    with contextlib.chdir(unpack(releases_with("streams")[-1], "streams", tmp_path, name)):
+@pytest.mark.parametrize(
+    ("release", "name"), [case for case in cases_in("streams") if case[1] in stream_cases.GRAPH_CASES]
+)
+def test_the_rows_of_a_fixture_are_those_of_a_stream_that_never_stops(release, name, tmp_path, monkeypatch):
+    if release == "0.11.0":  # a new stream keeps late versions, unless it has the option that restores that rule
+        monkeypatch.setattr(mr.Dataset, "join_asof", functools.partialmethod(mr.Dataset.join_asof, grace="0s"))
+    with contextlib.chdir(unpack(release, "streams", tmp_path, name)):
         wanted = expected()
     (tmp_path / "whole").mkdir()
     with contextlib.chdir(tmp_path / "whole"):
@@ -86,9 +97,11 @@ def test_the_rows_of_a_fixture_are_those_of_a_stream_that_never_stops(name, tmp_
         assert written_rows(0) == wanted
 
 
-@pytest.mark.parametrize("name", stream_cases.RULE_CASES)
-def test_a_stream_keeps_the_rules_that_it_began_with_through_a_snapshot_of_today(name, tmp_path):
-    with same_everywhere(unpack("0.11.0", "streams", tmp_path, name)):
+@pytest.mark.parametrize(
+    ("release", "name"), [case for case in cases_in("streams") if case[1] in stream_cases.RULE_CASES]
+)
+def test_a_stream_keeps_the_rules_that_it_began_with_through_a_snapshot_of_today(release, name, tmp_path):
+    with same_everywhere(unpack(release, "streams", tmp_path, name)):
         stream = stream_cases.submit(CASES[name])
         stream.cut()
         stream.stop()

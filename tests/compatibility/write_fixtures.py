@@ -32,6 +32,7 @@ from tests.compatibility import archives, batch_cases, surface  # noqa: E402
 IS_FIRST_RELEASE = mr.__version__ == "0.1.0"  # which had no rows, streams, service or cluster
 HAS_NEWER_CASES = mr.__version__ not in ("0.1.0", "0.9.0")
 HAS_CASES_OF_0_11 = HAS_NEWER_CASES and mr.__version__ != "0.10.0"
+HAS_CASES_OF_0_12 = HAS_CASES_OF_0_11 and mr.__version__ != "0.11.0"
 KILLER = """
 import os, re, signal, sys, time
 
@@ -138,6 +139,10 @@ def interrupted(folder):
         batch_cases.write_inputs_of_0_11(folder)
         for name, (words, kill_at) in (batch_cases.INTERRUPTED_OF_0_11 | batch_cases.INTERRUPTED_RULES).items():
             assert command(folder, f"{words} -o {name}/ {batch_cases.SMALL_TASKS}", kill_at) == -signal.SIGKILL, name
+    if HAS_CASES_OF_0_12:
+        batch_cases.write_inputs_of_0_12(folder)
+        for name, (words, kill_at) in batch_cases.INTERRUPTED_OF_0_12.items():
+            assert command(folder, f"{words} -o {name}/ {batch_cases.SMALL_TASKS}", kill_at) == -signal.SIGKILL, name
     shutil.rmtree(folder / "state")
 
 
@@ -210,6 +215,14 @@ def job_in_store(folder):
     from tests.compatibility import store_job_case
 
     assert store_job_case.run(folder, "killed").returncode == -signal.SIGKILL
+
+
+def tasks_in_store(folder):
+    """A job that was killed when it had uploaded two of its three parts, without its local directory."""
+    from tests.compatibility import store_job_case
+
+    assert store_job_case.run(folder, "killed", store_job_case.THREE_PARTS).returncode == -signal.SIGKILL
+    (folder / "reduced").unlink()
 
 
 def stream_in_store(folder):
@@ -414,8 +427,8 @@ def main():
         kinds += [upgraded_streams, script_streams, merged_stream]
     if HAS_CASES_OF_0_11:
         kinds += [stream_in_store, typed_keys, stream_on_servers, partial_epochs, kafka_datasets, expression_streams]
-    if HAS_CASES_OF_0_11 and mr.__version__ != "0.11.0":
-        kinds += [counted_ones, job_in_store]
+    if HAS_CASES_OF_0_12:
+        kinds += [counted_ones, job_in_store, tasks_in_store]
     os.umask(0o022)
     if "surface" in sys.argv[1:] or not sys.argv[1:]:
         found = surface.describe()
