@@ -140,11 +140,17 @@ class Done(NamedTuple):
     err: bytes
     seconds: float
 
+    @property
+    def err_after_resuming(self) -> bytes:
+        """Standard error without the note in which a resumed job says what it has kept."""
+        return re.sub(rb"^mrcore: note: .*: resuming( from the store)?: .*\n", b"", self.err, count=1, flags=re.M)
+
     def failed(self, status: int, *said: str) -> bool:
         """One clear line, the right status, nothing on standard output; asserts, so that a failure shows why."""
         assert self.status == status, self
         assert self.out == b""
-        assert self.err.startswith(b"mrcore: ") and self.err.endswith(b"\n") and self.err.count(b"\n") == 1, self.err
+        err = self.err_after_resuming
+        assert err.startswith(b"mrcore: ") and err.endswith(b"\n") and err.count(b"\n") == 1, self.err
         for words in said:
             assert words in self.err.decode(), self.err
         return True

@@ -67,8 +67,8 @@ def _how_to_resume(scope: JobScope, spelling: Spelling) -> str:
     end = words.index("--") if "--" in words else len(words)  # what follows are paths or the job's own arguments
     options = [word for word in words[2:end] if word not in (spelling.overwrite, spelling.resume)]
     command = shlex.join([*words[:2], spelling.resume, *options, *words[end:]])
-    # The value of a variable may be a secret, and the error goes to logs.
-    has_secrets = any(word.startswith(("--env", "-cmdenv")) or without_secrets(word) != word for word in words)
+    # The value of a variable for Hadoop Streaming may be a secret, and the error goes to logs.
+    has_secrets = any(word.lstrip("-").startswith("cmdenv") or without_secrets(word) != word for word in words)
     is_showable = command.isprintable() and "`" not in command and len(command) <= COMMAND_CHARS_MAX
     if words and spelling.resume == COMMAND.resume and is_showable and not has_secrets:
         return f"`{command}`"

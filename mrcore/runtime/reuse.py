@@ -47,7 +47,7 @@ def plan_reuse(old: Identity, new: Identity, graph: StageGraph) -> Reuse:
                 unusable.add(index)
         stages -= unusable
         passes = {index: count for index, count in passes.items() if index not in unusable}
-    starts = {index: old.pass_starts[index] for index in stages & old.pass_starts.keys()}
+    starts = {index: old.pass_starts[index] for index in old.pass_starts if index in stages}
     leading_steps = {}
     for index, count in passes.items():
         starts[index] = old.pass_starts.get(index, ())[: count + 1]

@@ -281,7 +281,7 @@ def test_nothing_of_a_resumed_job_depends_on_how_it_is_run(shell, killed):
     args = [*ARGS[: ARGS.index("-j")], "-j", "3", "--memory", "300M", "-q"]
     start = time.monotonic()
     done = job.shell.run("run", "job.py:Job", *args, "-o", "out", "--resume")
-    assert (done.status, done.err) == (0, b""), done
+    assert (done.status, done.err_after_resuming) == (0, b""), done
     assert time.monotonic() - start < 60
     resumed_well(job, job.expected, committed)
 
@@ -309,7 +309,7 @@ def test_a_top_job_resumes_after_a_crash_that_follows_its_write(shell):
     assert shell.run(*args).status == -signal.SIGKILL
     shell.command = sound
     done = shell.run(*args, "--resume")
-    assert (done.status, done.err) == (0, b"")
+    assert (done.status, done.err) == (0, b"mrcore: note: out: resuming: 2 finished tasks are kept\n")
     assert (shell.folder / "out" / "part-00000").read_bytes() == b"a\t2000\nb\t1000\n"
 
 

@@ -56,7 +56,6 @@ def test_a_refused_resume_names_the_change_and_works_once_it_is_undone(job):
     code.write_bytes(code.read_bytes() + b"# a remark, which changes nothing\n")
     refused("--reducers is 2, was 3", args=["2" if word == "3" else word for word in ARGS])
     refused("--split is", "was file", args=["1M" if word == "file" else word for word in ARGS])
-    refused("--skip-bad is 1, was 0", args=[*ARGS, "--skip-bad", "1"])
     refused("", job_name="job.py:pipeline")
     assert job.marks("reduce")[2] == 1, "nothing ran"
     job.resume()

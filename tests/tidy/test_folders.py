@@ -39,7 +39,7 @@ ORDERS = {
         "progress/",
         "consumed_input counters display identity job_control notebook_prints results skipped step_numbers",
         "sinks/",
-        "finished job_scope kept_work",
+        "earlier_run finished finished_tasks job_scope kept_work reuse",
         "stages/",
         "*",
     ),

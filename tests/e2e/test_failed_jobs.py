@@ -1,0 +1,193 @@
+"""However a job ends badly, and wherever it runs, the command in its error finishes it from its finished tasks."""
+
+import contextlib
+import json
+import os
+import re
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+import watched_driver
+
+from tests.distributed.dask_ray.test_dask_and_ray import DASK, _running
+from tests.distributed.small_cluster import SmallCluster, wait_for
+
+FILES = 6
+LAST = "document 5 0"  # the only text of the last file, whose task is the smallest and so starts last
+JOBS = f"""
+import os, signal, time
+import mrcore as mr
+
+def fail(where, text):
+    '''Fails on the last text in the way that the file "fault" names.'''
+    if text != {LAST!r} or not os.path.exists(FAULT):
+        return
+    fault = open(FAULT).read()
+    if fault == where:
+        raise ConnectionError("the service is down")
+    if where == "map" and fault == "crash":
+        os.abort()
+    if where == "map" and fault == "kill":
+        os.kill(os.getpid(), signal.SIGKILL)
+    if where == "map" and fault == "hang":
+        time.sleep(600)
+
+def pair(text):
+    fail("map", text)
+    return text, 1
+
+def total(text, counts):
+    fail("reduce", text)
+    return sum(counts)
+
+def count(paths):
+    return mr.read_jsonl(paths).field("text").map(pair).group_by_key().map(lambda group: (group[0], total(*group)))
+
+def large(text):
+    return text, os.urandom(0) + b"x" * (100 << 20 if text == {LAST!r} else 1)
+
+def sizes(paths):
+    pairs = mr.read_jsonl(paths).field("text").map(large)
+    return pairs.group_by_key().map(lambda group: (group[0], sum(map(len, group[1]))))
+
+def judge(texts):
+    for text in texts:
+        fail("score", text)
+    return [len(text) for text in texts]
+
+def chain(paths):
+    return mr.read_jsonl(paths).rewrite(str.strip).dedup().score(judge, min=1)
+"""
+
+
+class Ending(NamedTuple):
+    """A way in which a job ends badly."""
+
+    job: str
+    said: str  # in the error
+    fault: str = ""  # the content of the file "fault"
+    is_permanent: bool = False  # the fault is still there when the job is resumed
+    options: tuple[str, ...] = ()
+    remedy: tuple[str, ...] = ()  # the options that the user adds to the command in the error
+
+
+ENDINGS = {
+    "map": Ending("count", "the service is down", "map"),
+    "skipped": Ending("count", "the service is down", "map", is_permanent=True, remedy=("--skip-bad", "1")),
+    "reduce": Ending("count", "the service is down", "reduce", options=("-R", "3")),
+    "corpus": Ending("chain", "the service is down", "score"),
+    "crash": Ending("count", "in/5.jsonl, byte 0", "crash", is_permanent=True, remedy=("--skip-bad", "1")),
+    "timeout": Ending(
+        "count", "it read nothing", "hang", options=("--task-timeout", "3"), remedy=("--task-timeout", "600")
+    ),
+    "malformed": Ending("count", "--skip-bad", remedy=("--skip-bad", "1")),
+    "malformed-corpus": Ending("chain", "--skip-bad", remedy=("--skip-bad", "1")),
+    "memory": Ending("sizes", "too large", options=("--memory", "200MiB"), remedy=("--memory", "2GiB")),
+    "killed": Ending("count", "SIGKILL", "kill", remedy=("-j", "1")),
+}
+
+
+class Run(NamedTuple):
+    status: int
+    err: str
+    began: set[str]
+    committed: set[str]
+
+
+class Place:
+    """Runs commands in a folder, on one kind of executor or with one kind of output."""
+
+    def __init__(self, folder, options, prefix="", environment=None):
+        self.folder = folder
+        self.options = options
+        self.prefix = prefix  # of the output
+        root = Path(__file__).parents[2]
+        self.environment = environment or {**os.environ, "PYTHONPATH": str(root), "TMPDIR": str(folder)}
+
+    def run(self, *words):
+        command = [sys.executable, "-P", watched_driver.__file__, "tasks.log", *words]
+        done = subprocess.run(
+            command, cwd=self.folder, env=self.environment, capture_output=True, text=True, timeout=200, check=False
+        )
+        events = [line.split() for line in (self.folder / "tasks.log").read_text().splitlines()]
+        tasks = [{task for kind, task in events if kind == wanted} for wanted in ("began", "committed")]
+        return Run(done.returncode, done.stderr, *tasks)
+
+    def files(self, output):
+        folder = self.folder / ("store/bucket" if self.prefix else "") / output
+        paths = [path for path in folder.rglob("*") if path.is_file() and path.name != "_identity"]
+        return {path.relative_to(folder): path.read_bytes() for path in paths}
+
+
+@pytest.fixture(scope="module")
+def dask(tmp_path_factory):
+    with _running("dask", tmp_path_factory.mktemp("dask"), DASK) as engine:
+        yield engine
+
+
+@pytest.fixture
+def place(request, tmp_path):
+    match request.param:
+        case "local":
+            yield Place(tmp_path, ("-j", "2"))
+        case "store":
+            (tmp_path / "store").mkdir()
+            yield Place(tmp_path, ("-j", "2"), "mine://bucket/")
+        case "cluster":
+            with contextlib.closing(SmallCluster(tmp_path)) as cluster:
+                wait_for(lambda: cluster.server.slots_for("") == 2)
+                where = "--executor", "cluster", "--coordinator", cluster.server.addresses[0], "--token-file", "token"
+                yield Place(tmp_path, where)
+        case "dask":
+            engine = request.getfixturevalue("dask")
+            yield Place(tmp_path, ("--executor", "dask", "--coordinator", engine.address), "", engine.environment)
+
+
+def write_job(folder, *, is_malformed=False):
+    (folder / "in").mkdir()
+    for number in range(FILES):
+        rows = [{"text": f"document {number} {row}"} for row in range(1 if number == FILES - 1 else 50)]
+        (folder / "in" / f"{number}.jsonl").write_text("".join([json.dumps(row) + "\n" for row in rows]))
+    if is_malformed:
+        with (folder / "in" / f"{FILES - 1}.jsonl").open("a") as file:
+            file.write('{"text": \n')
+    (folder / "jobs.py").write_text(f"FAULT = {str(folder / 'fault')!r}\n{JOBS}")
+
+
+CASES = [
+    pytest.param(place, name, marks=() if place == "local" or name == "skipped" else pytest.mark.slow)
+    for place in ("local", "store", "cluster", "dask")
+    for name in ENDINGS
+]
+
+
+@pytest.mark.parametrize(("place", "name"), CASES, indirect=["place"])
+def test_the_command_in_the_error_finishes_the_job_and_repeats_no_finished_task(place, name):
+    ending = ENDINGS[name]
+    write_job(place.folder, is_malformed=name.startswith("malformed"))
+    (place.folder / "fault").write_text(ending.fault)
+    command = "run", f"jobs.py:{ending.job}", "in", "--split", "file", "--max-attempts", "2", "--speculation", "off"
+    command += *place.options, *ending.options
+
+    failed = place.run(*command, "--resume", "-o", f"{place.prefix}out/")
+    error = failed.err.splitlines()[-1]
+    assert failed.status and ending.said in error, failed.err
+    assert len(failed.committed) >= FILES - 2
+    assert f"the finished tasks are kept ({len(failed.committed)} tasks, " in error
+
+    if not ending.is_permanent:
+        (place.folder / "fault").unlink()
+    program, *words = shlex.split(re.search("continue with `(.*)`", error)[1])
+    resumed = place.run(*words, *ending.remedy)
+    assert (program, resumed.status) == ("mrcore", 0), resumed.err
+    assert not resumed.began & failed.committed, resumed.err
+    assert int(re.search(r"resuming: (\d+) finished tasks are kept", resumed.err)[1]) >= len(failed.committed)
+    assert "the files that your functions open are not compared" in resumed.err
+
+    undisturbed = place.run(*command, *ending.remedy, "-o", f"{place.prefix}undisturbed/")
+    assert undisturbed.status == 0, undisturbed.err
+    assert place.files("out") == place.files("undisturbed")
