@@ -343,9 +343,9 @@ class Program(msgspec.Struct, frozen=True, dict=True, tag="graph"):
     @functools.cached_property
     def has_user_functions(self) -> bool:
         """Whether the user passed any functions. Python may also run just to evaluate expressions or convert values."""
-        from mrcore.engine.python.fingerprint import fingerprint_of
+        from mrcore.engine.python.fingerprint import loaded_fingerprint_of
 
-        return self.functions not in ("", fingerprint_of(()))
+        return self.functions not in ("", loaded_fingerprint_of(()))
 
     @functools.cached_property
     def has_timers(self) -> bool:

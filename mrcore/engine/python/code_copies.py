@@ -18,7 +18,7 @@ import types
 import typing
 from typing import Any
 
-from mrcore.engine.python.fingerprint import fingerprint_of
+from mrcore.engine.python.fingerprint import loaded_fingerprint_of
 from mrcore.engine.python.local_definitions import RunningCode
 from mrcore.engine.running_code import RUNNING
 from mrcore.engine.udf.by_value import DEFINITION_TYPES, LimitedFile, ValuePickler, class_parts
@@ -122,7 +122,7 @@ class _CodePickler(ValuePickler):
 
     def _fingerprint(self, value: object) -> str:
         """Returns a value's fingerprint, or "" in a trial run, which only tests whether pickling succeeds."""
-        return fingerprint_of(value, counts_files=False) if self._tried is None else ""
+        return loaded_fingerprint_of(value, counts_files=False) if self._tried is None else ""
 
 
 def _current(name: tuple[str, str]) -> Any:
@@ -134,7 +134,7 @@ def _current(name: tuple[str, str]) -> Any:
 
 def _define(name: tuple[str, str], fingerprint: str, make: Callable[..., Any] | None, arguments: Any) -> Any:
     """Unpickles a definition: returns this process's own if its fingerprint still matches, and otherwise a copy."""
-    if fingerprint_of(current := _current(name), counts_files=False) == fingerprint:
+    if loaded_fingerprint_of(current := _current(name), counts_files=False) == fingerprint:
         return current
     if make is None:
         raise pickle.UnpicklingError(

@@ -13,9 +13,9 @@ everything reachable from the functions:
 - Other objects: the data that a pickle would contain. An unpicklable object, such as a ``struct.Struct``, is
   represented by its type and by the contents of all user module files. A lock is represented by its type alone.
 
-The hash does not cover user modules that are first imported when a function runs, or objects reached through names
-computed at run time. If a program copies a set into a list or a dict, the hash depends on the resulting order, as the
-program's results may.
+User code that no name leads to, such as a module that a function imports or passes to ``getattr``, counts by its files
+(:mod:`mrcore.engine.udf.indirect_code`). ``docs/reference/formats/identity.md`` lists what no fingerprint covers. If a
+program copies a set into a list or a dict, the hash depends on the resulting order, as the program's results may.
 """
 
 from __future__ import annotations
@@ -42,15 +42,18 @@ from mrcore.engine.flag_pickles import repair_flag_pickles
 from mrcore.engine.udf.annotations import annotations_of
 from mrcore.engine.udf.canonical import CanonicalHasher, SetTooLargeError, address_of
 from mrcore.engine.udf.enum_parts import unpickled_member_state
+from mrcore.engine.udf.indirect_code import IndirectCode, globals_of
 from mrcore.engine.udf.installed import LibraryModules
 from mrcore.engine.udf.interpreter_settings import DecimalSettings, decimal_settings
-from mrcore.engine.udf.module_files import checks_of_modules
+from mrcore.engine.udf.job_file import job_file_of, job_modules
+from mrcore.engine.udf.lookups import with_nested_code
+from mrcore.engine.udf.module_files import checks_of_modules, checksum_of
 from mrcore.errors import InputError
 from mrcore.storage.inputs.source_file import read_source
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Collection, Mapping
 
     from mrcore.engine.operators.program import Program
 
@@ -97,13 +100,53 @@ def _returns_value(function: object) -> bool:
     return code is None or not code.co_flags & inspect.CO_GENERATOR
 
 
-def fingerprint_of(value: object, *, counts_files: bool = True) -> str:
-    """Returns the XXH3-128 of a value, as 32 hexadecimal digits. Raises nothing but MemoryError."""
+def fingerprint_of(value: object) -> str:
+    """Returns the XXH3-128 of a value and of all user code that it can reach, as 32 hexadecimal digits."""
+    indirect = IndirectCode()
+    parts = _value_digests(value, indirect)
+    # A module that a function imports is loaded only if the function has run here, so its objects must not count.
+    if late_files := indirect.loaded_late():
+        indirect = IndirectCode(late_files)
+        parts = _value_digests(value, indirect)
+    parts += _file_digests(indirect)
+    # A value with one part has the fingerprint of earlier releases.
+    return parts[0] if len(parts) == 1 else xxh3_128_hexdigest("\0".join(parts).encode("utf-8", "surrogatepass"))
+
+
+def loaded_fingerprint_of(value: object, *, counts_files: bool = True) -> str:
+    """Returns the XXH3-128 of a value and of the loaded objects that its names lead to.
+
+    Streams and views store this hash, so it must not change between releases. Raises nothing but MemoryError.
+    """
     digest, walk = _walk(value)
-    if walk.opaque and counts_files:  # part of the value cannot be hashed, so hash the user's files instead
-        checksums = sorted(checks_of_modules().values())
-        digest = xxh3_128_hexdigest("".join([digest, *checksums, _check_of_main()]).encode())
-    return digest
+    return _with_loaded_files(digest) if walk.opaque and counts_files else digest
+
+
+def _value_digests(value: object, indirect: IndirectCode) -> list[str]:
+    """Returns the digests of a value and of the objects that it reaches indirectly, and fills ``indirect``."""
+
+    def digest_of(part: object) -> str:
+        digest, walk = _walk(part, indirect=indirect)
+        if not walk.opaque:
+            return digest
+        job_checksums = [xxh3_128_hexdigest(job_file_of(module).source) for module in job_modules()]
+        return _with_loaded_files(digest, indirect.late_files, job_checksums)
+
+    return [digest_of(value), *sorted(map(digest_of, indirect.objects(definitions_in)))]
+
+
+def _file_digests(indirect: IndirectCode) -> list[str]:
+    """Returns the digests of the files that count as a whole, in an order that does not depend on their directory."""
+    digests = [f"outdated {checksum_of(path)}" for path in indirect.outdated_files()]
+    for path, code in indirect.whole_files():
+        digests.append(f"{os.path.basename(path)} {checksum_of(path) if code is None else _walk(code)[0]}")
+    return sorted(digests)
+
+
+def _with_loaded_files(digest: str, late_files: Collection[str] = (), job_checksums: Collection[str] = ()) -> str:
+    """Combines a digest with the checksums of the user's loaded files, for a value that cannot be hashed in full."""
+    checksums = [check for path, check in checks_of_modules().items() if os.path.abspath(path) not in late_files]
+    return xxh3_128_hexdigest("".join([digest, *sorted(checksums), *job_checksums, _check_of_main()]).encode())
 
 
 def opaque_type(program: Program) -> str:
@@ -117,14 +160,16 @@ def definitions_in(value: object) -> list[Any]:
     return list(_walk(value, ("__main__",))[1].definitions.values())
 
 
-def _walk(value: object, own_modules: tuple[str, ...] = ()) -> tuple[str, _ObjectWalk]:
-    """Returns the hash of a value, and the finished walk."""
+def _walk(
+    value: object, own_modules: tuple[str, ...] = (), indirect: IndirectCode | None = None
+) -> tuple[str, _ObjectWalk]:
+    """Returns the hash of a value, and the finished walk. The arguments are those of :class:`_ObjectWalk`."""
     repair_flag_pickles()  # the hash must not depend on whether anything was pickled before
-    walk = _ObjectWalk(own_modules)
+    walk = _ObjectWalk(own_modules, indirect)
     try:
         return walk.walk(value), walk
     except SetTooLargeError:
-        walk = _ObjectWalk(own_modules, members_by_type=True)
+        walk = _ObjectWalk(own_modules, indirect, members_by_type=True)
         return walk.walk(value), walk
 
 
@@ -148,10 +193,21 @@ class _ObjectWalk(CanonicalHasher):
     """Extends the canonical hash to functions, classes, modules and arbitrary objects.
 
     Each handler hashes a header with ``head``, and queues the value's children with ``push``.
+
+    Args:
+        own_modules: the modules that count as user code, wherever their files are.
+        indirect: collects the code that the value can reach, but that the hash does not cover.
     """
 
-    def __init__(self, own_modules: tuple[str, ...] = (), *, members_by_type: bool = False) -> None:
+    def __init__(
+        self,
+        own_modules: tuple[str, ...],
+        indirect: IndirectCode | None,
+        *,
+        members_by_type: bool = False,
+    ) -> None:
         super().__init__(members_by_type=members_by_type)
+        self._indirect = indirect
         self._installed = LibraryModules(own_modules)
         self.opaque = ""  # the name of the first type whose content could not be hashed
         self.definitions: dict[int, object] = {}  # the user's classes and functions, by their addresses
@@ -164,6 +220,8 @@ class _ObjectWalk(CanonicalHasher):
         elif issubclass(kind, types.ModuleType):
             name = vars(value).get("__name__")
             self.head("module", str(name), self._installed.version(name) or "")
+            if self._indirect:
+                self._indirect.add_module(vars(value))
         elif kind is getattr(sys.modules.get("numpy"), "ndarray", None):
             self._array(value)
         elif issubclass(kind, property | staticmethod | classmethod):
@@ -203,6 +261,8 @@ class _ObjectWalk(CanonicalHasher):
             if not (is_dispatch and name in _CACHES)
         }
         used_globals = {name: namespace[name] for name in names if name in namespace and name not in _MODULE_NAMES}
+        if self._indirect:
+            self._indirect.add_function(function, used_globals | {name: _content(cell) for name, cell in cells.items()})
         used_globals |= {
             name: sys.modules[name] for name in names if name not in namespace and self._is_own_module(name)
         }
@@ -221,7 +281,10 @@ class _ObjectWalk(CanonicalHasher):
 
     def _is_own_module(self, name: str) -> bool:
         """Whether ``name`` is an already imported user module, which a function may import in its body."""
-        return name in sys.modules and self._installed.version(name) is None
+        return name in sys.modules and self._installed.version(name) is None and not self._is_late(sys.modules[name])
+
+    def _is_late(self, value: object) -> bool:
+        return self._indirect is not None and self._indirect.is_late(value)
 
     def _used(self, value: Any, names: tuple[str, ...]) -> Any:
         """Returns the object to hash for a referenced value.
@@ -240,7 +303,10 @@ class _ObjectWalk(CanonicalHasher):
         namespace = vars(use.module)
         if self.hash_if_visited(use, (namespace.get("__name__"), use.names)):
             return
-        attributes = {name: self._used(namespace[name], use.names) for name in use.names if name in namespace}
+        if self._indirect:
+            self._indirect.add_owner(namespace)
+        names = [name for name in use.names if name in namespace and not self._is_late(namespace[name])]
+        attributes = {name: self._used(namespace[name], use.names) for name in names}
         attributes = {name: value for name, value in attributes.items() if name not in _MODULE_NAMES}
         self.head("module of the user's", len(attributes))
         self.push(_flattened(attributes))
@@ -292,6 +358,8 @@ class _ObjectWalk(CanonicalHasher):
 
     def _class(self, kind: Any) -> None:
         """Hashes a class by its name, metaclass, bases and attributes."""
+        if self._indirect and address_of(kind) not in self.definitions:
+            self._indirect.add_owner(globals_of(kind))
         if self._is_library(kind) or self.hash_in_isolation(kind) or self.hash_if_visited(kind):
             return
         attributes = {name: value for name, value in vars(kind).items() if name not in _CLASS_NAMES}
@@ -312,6 +380,8 @@ class _ObjectWalk(CanonicalHasher):
         if isinstance(reduced, str):
             module = str(getattr(value, "__module__", ""))
             self.head("named", module, reduced)
+            if self._indirect:
+                self._indirect.add_named_object(value, _attributes(value))
             self.push([kind])
             # Hashing a library's class includes the library's version, unless the class has no importable name. Then
             # the version is added here, except for a class from another package, such as that of Cython functions:
@@ -323,6 +393,8 @@ class _ObjectWalk(CanonicalHasher):
             attributes = _attributes(value) if can_inspect else {}
             if kind not in _STATELESS_TYPES and kind.__module__ not in _BY_ADDRESS:
                 self.opaque = self.opaque or kind.__qualname__
+            elif self._indirect:
+                self._indirect.add_weak_container(value)
             self.head("object", len(attributes))
             self.push([kind, *_flattened(attributes)])
         else:
@@ -446,13 +518,7 @@ class _Empty:
 
 def _names(code: types.CodeType) -> tuple[str, ...]:
     """Returns the names of globals, attributes and modules in some code and in the code nested in it, sorted."""
-    all_names = set(code.co_names)
-    stack = [code]
-    while stack:
-        inner = [constant for constant in stack.pop().co_consts if isinstance(constant, types.CodeType)]
-        all_names.update(*(nested.co_names for nested in inner))
-        stack += inner
-    return tuple(sorted(all_names))
+    return tuple(sorted({name for inner in with_nested_code(code) for name in inner.co_names}))
 
 
 def _without_lines(code: types.CodeType) -> tuple[bytes, tuple[Any, ...]]:

@@ -11,7 +11,10 @@ Start with :mod:`mrcore.engine.udf.pickling`, which dumps and loads a job's prog
   imports the modules next to it, :mod:`mrcore.engine.udf.later_imports` finds imports inside functions,
   :mod:`mrcore.engine.udf.module_files` verifies checksums, and :mod:`mrcore.engine.udf.installed` distinguishes user
   modules from libraries.
-- Hashing values for fingerprints: :mod:`mrcore.engine.udf.canonical`.
+- Fingerprints: :mod:`mrcore.engine.udf.canonical` hashes values. :mod:`mrcore.engine.udf.indirect_code` collects the
+  code that no name leads to, with :mod:`mrcore.engine.udf.lookups` for the analysis of bytecode,
+  :mod:`mrcore.engine.udf.imported_files` for the files, and :mod:`mrcore.engine.udf.outdated_modules` for edits since
+  an import.
 
 This package only transports and loads user code. :mod:`mrcore.engine.python` runs it.
 """

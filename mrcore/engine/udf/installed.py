@@ -14,6 +14,10 @@ from typing import Any
 
 from mrcore.moved import original_module
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
 _LIBRARY_FOLDERS = {"site-packages", "dist-packages"}
 _PYTHON_FOLDER = os.path.dirname(os.__file__) + os.sep
 _OUR_FOLDER = os.path.abspath(os.path.join(__file__, "../../..")) + os.sep
@@ -66,6 +70,14 @@ def is_installed(path: str | None) -> bool:
     if path is None or path.startswith((_PYTHON_FOLDER, _OUR_FOLDER)):
         return True
     return not _LIBRARY_FOLDERS.isdisjoint(path.split(os.sep))
+
+
+def user_file(namespace: Mapping[str, object]) -> str:
+    """Returns the absolute path of a module's file, given its globals; empty for a library or if there is no file."""
+    path = namespace.get("__file__")
+    if not isinstance(path, str) or path.startswith("<") or is_installed(path):
+        return ""
+    return os.path.abspath(getattr(namespace.get("__loader__"), "archive", path))
 
 
 def _version(module: str) -> str | None:

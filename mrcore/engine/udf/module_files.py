@@ -11,7 +11,7 @@ import sys
 import traceback  # noqa: F401  # preloaded, because a failing user function may have used up all file descriptors
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 
-from xxhash import xxh3_128_hexdigest
+from xxhash import xxh3_128, xxh3_128_hexdigest
 
 from mrcore.engine.udf.installed import is_installed
 from mrcore.engine.udf.sibling_imports import with_own_imports
@@ -23,6 +23,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from types import CodeType, ModuleType
+
+_BLOCK_BYTES = 1 << 16
 
 
 class ModuleFinder:
@@ -66,6 +68,23 @@ class _Loader(SourceFileLoader):
             raise SerializationError(f"a module was edited after the job started: {shown(path)}: rerun the whole job")
         return super().get_code(fullname)
 
+    def get_data(self, path: str) -> bytes:
+        """Returns the bytes of a file. A ``.pyc`` file that may be stale counts as missing, so Python rewrites it."""
+        if path.endswith(".pyc") and may_be_stale(path, self.path):
+            raise FileNotFoundError(path)
+        return super().get_data(path)
+
+
+def may_be_stale(bytecode_path: str, source_path: str) -> bool:
+    """Whether a source file has changed since its ``.pyc`` file was written.
+
+    Python compares only the size and whole seconds, and so can run old code after an edit.
+    """
+    try:
+        return os.stat(bytecode_path).st_mtime_ns <= os.stat(source_path).st_ctime_ns
+    except OSError:
+        return False
+
 
 def module_finder() -> ModuleFinder:
     """Returns this process's :class:`ModuleFinder`. The first call installs it ahead of Python's ``PathFinder``."""
@@ -107,6 +126,18 @@ def checks_of_modules() -> dict[str, str]:
             except InputError:  # the file is gone, so no worker will find it
                 continue
     return checksums
+
+
+def checksum_of(path: str) -> str:
+    """Returns the XXH3-128 of a file of any size, or "" if it cannot be read."""
+    checksum = xxh3_128()
+    try:
+        with open(path, "rb", buffering=0) as file:
+            while block := file.read(_BLOCK_BYTES):
+                checksum.update(block)
+    except OSError:
+        return ""
+    return checksum.hexdigest()
 
 
 def places_of_modules() -> tuple[bytes, ...]:

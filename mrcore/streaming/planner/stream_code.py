@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from mrcore.engine.python.fingerprint import fingerprint_of
+from mrcore.engine.python.fingerprint import loaded_fingerprint_of
 from mrcore.errors import UsageError
 from mrcore.formats.discovery.paths import messages_of
 from mrcore.formats.registry import COLUMNAR
@@ -176,7 +176,7 @@ def plan_stream(
         getattr(node, name, None) for node in unbounded_nodes for name in ("code", "aggregate", "combine", "reduce")
     ]
     digest = (
-        fingerprint_of(tuple([function for function in user_functions if function is not None]))
+        loaded_fingerprint_of(tuple([function for function in user_functions if function is not None]))
         if builder.functions
         else ""
     )

@@ -14,7 +14,7 @@ import msgspec
 
 from mrcore.engine.column_names import BOUNDS
 from mrcore.engine.expr.expressions import Col
-from mrcore.engine.python.fingerprint import fingerprint_of
+from mrcore.engine.python.fingerprint import loaded_fingerprint_of
 from mrcore.engine.rows.group_layout import has_series, layout_of
 from mrcore.plan.explain import show_chain
 from mrcore.plan.nodes import (
@@ -140,7 +140,7 @@ def steps_digest(plan: Node) -> str:
     plan = with_legacy_periods(without_changes(plan))
     nodes = walk(plan)
     functions = [getattr(node, name, None) for node in nodes for name in ("code", "aggregate", "combine", "reduce")]
-    return fingerprint_of((show_chain(rebuild(plan, unnamed), is_whole=True), *filter(None, functions)))
+    return loaded_fingerprint_of((show_chain(rebuild(plan, unnamed), is_whole=True), *filter(None, functions)))
 
 
 def keeps_open_windows(plan: Node) -> bool:

@@ -11,7 +11,7 @@ import importlib
 import pickle
 from types import FunctionType, ModuleType
 
-from mrcore.engine.python.fingerprint import fingerprint_of
+from mrcore.engine.python.fingerprint import loaded_fingerprint_of
 from mrcore.engine.udf.job_file import job_modules
 from mrcore.engine.udf.module_files import places_of_modules, set_module_path
 from mrcore.engine.udf.pickling import dump_program, load_program
@@ -118,4 +118,4 @@ def _fingerprint(module: str, name: str) -> str:
     """Returns the fingerprint of a module's global variable."""
     value = getattr(importlib.import_module(module), name, None)
     # The name suffices for a function or module: the globals used through it are compared separately.
-    return value.__name__ if isinstance(value, FunctionType | ModuleType) else fingerprint_of(value)
+    return value.__name__ if isinstance(value, FunctionType | ModuleType) else loaded_fingerprint_of(value)
