@@ -24,6 +24,7 @@ from mrcore.stages.hadoop.plan import StreamingStage, graph_of
 from mrcore.stages.hadoop.properties import Properties
 from mrcore.stages.hadoop.remedies import with_remedies
 from mrcore.stages.hadoop.shipped_files import ShippedFiles, listed_paths
+from mrcore.stages.hadoop.unshipped_code import unshipped_checksums
 from mrcore.storage.inputs.attachments import Attachments, variables_of
 from mrcore.storage.inputs.remote_files import dataset_of
 
@@ -64,7 +65,7 @@ def run_streaming(arguments: argparse.Namespace) -> None:
         job, files = _with_files(job, arguments, ShippedFiles(copies))
         if variables or files:
             options = options._replace(attachments=Attachments(variables, files))
-        stage = StreamingStage(job, map_count, min_split_bytes, _digest_of(job, variables), name)
+        stage = StreamingStage(job, map_count, min_split_bytes, _digest_of(job, files, variables), name)
         paths = input_paths(arguments, is_table=False)
         graph = graph_of(stage, paths, raw=arguments.compression == "none", compression=compression)
         if dataset_of(os.fsencode(arguments.output)) is None:  # whatever its name looks like, it is a directory
@@ -152,16 +153,18 @@ def _with_files(
     return job, dict(files.values())
 
 
-def _digest_of(job: StreamingJob, variables: Mapping[str, str]) -> str:
-    """Returns a digest of the variables, and of the size and mtime of files that commands name by absolute path.
+def _digest_of(job: StreamingJob, files: Mapping[str, str], variables: Mapping[str, str]) -> str:
+    """Returns a digest of the variables, and of the files that the programs use in place.
 
-    A resumed job uses it to detect changes. Shipped files have their own checksums.
+    A resumed job uses it to detect changes. A file that a command names by absolute path counts by its size and mtime.
+    Shipped files have their own checksums.
     """
     paths = [
         word for word in (*job.mapper, *job.combiner, *job.reducer) if os.path.isabs(word) and os.path.isfile(word)
     ]
     versions = [(status.st_size, status.st_mtime_ns) for status in map(os.stat, paths)]
-    return hashlib.sha256(json.dumps([variables, versions]).encode()).hexdigest()
+    checksums = unshipped_checksums(job, files, variables)
+    return hashlib.sha256(json.dumps([variables, versions, *checksums]).encode()).hexdigest()
 
 
 def show_counters(counters: Mapping[str, int]) -> str:
