@@ -9,6 +9,7 @@ from __future__ import annotations
 import gc
 import os
 import sys
+import time
 
 from mrcore import resources
 
@@ -33,11 +34,13 @@ class UserModules:
         self._seen = 0  # len(sys.modules) at the last scan
         self.is_prepared = False
         self._mtimes_ns: dict[str, int] = {}  # modification time by module path
+        self._task_began_ns = 0  # since the epoch
         self._settings: InterpreterSettings | None = None  # saved before the current job's functions were loaded
         self._data_bytes = 0  # the process's data size before the current job's functions were loaded
 
     def prepare(self) -> None:
         """Sets up the module finder and ``__main__``, and saves interpreter settings, before user functions load."""
+        self._task_began_ns = time.time_ns()
         if not self.is_prepared:
             from mrcore.engine.udf.module_files import module_finder
             from mrcore.engine.udf.user_main import install_worker_main
@@ -73,7 +76,9 @@ class UserModules:
         for module in list(sys.modules.values()):
             path = getattr(module, "__file__", None)
             if isinstance(path, str) and path not in self._mtimes_ns and not _is_installed(path):
-                self._mtimes_ns[path] = _mtime_ns(path)
+                mtime_ns = _mtime_ns(path)
+                # A file that was written during the task may be newer than the module that was loaded from it.
+                self._mtimes_ns[path] = -1 if self._task_began_ns < mtime_ns <= time.time_ns() else mtime_ns
 
     def has_job_file(self) -> bool:
         """Whether a job file has run in this process. Its globals belong to that job, and a rerun may be unsafe."""

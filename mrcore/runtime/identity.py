@@ -63,6 +63,8 @@ ROWS_REVISION = 4
 _OLDEST_REUSABLE_RELEASE = (0, 9)  # the digests of earlier releases have no revisions
 # The entries of Identity.job that the digests of a corpus job do not cover.
 _OPTIONS_BESIDE_DIGESTS = ("split", "skip_bad", "files")
+# How messages name the entries of Identity.job that are not spelled like their options.
+_SUBJECTS = {"verb": "the job", "name": "the job", "n": "-n", "version": "--model-version"}
 # The field count in 0.9.0 of each struct that has gained fields since.
 _ORIGINAL_FIELD_COUNTS: dict[type, int] = {Lines: 5}
 
@@ -405,7 +407,7 @@ def _changed_job(old: dict[str, Any], new: dict[str, Any]) -> str | None:
             and len(old_value) != len(new_value)
         ):
             return f"the job has {len(new_value)} results, but the earlier run had {len(old_value)}"
-        subject = {"verb": "the job", "name": "the job", "n": "-n"}.get(name, f"--{name.replace('_', '-')}")
+        subject = _SUBJECTS.get(name, f"--{name.replace('_', '-')}")
         if name in ("digest", "digests"):
             return f"the model, list or tokenizer of {new.get('verb')} changed"
         old_value = _format_option_value(name, old_value)

@@ -47,11 +47,15 @@ def total(text, counts):
 def count(paths):
     return mr.read_jsonl(paths).field("text").map(pair).group_by_key().map(lambda group: (group[0], total(*group)))
 
-def large(text):
-    return text, os.urandom(0) + b"x" * (100 << 20 if text == {LAST!r} else 1)
+class Hungry(mr.MapReduce):
+    resources = {{"memory": "40MiB"}}
+    combine = mr.Sum()
+
+    def map(self, line, ctx):
+        yield len(bytearray(160 << 20 if {LAST!r}.encode() in line else 1)), 1
 
 def sizes(paths):
-    pairs = mr.read_jsonl(paths).field("text").map(large)
+    pairs = mr.read_jsonl(paths).field("text").map(lambda text: (text, b"x" * (100 << 20 if text == {LAST!r} else 1)))
     return pairs.group_by_key().map(lambda group: (group[0], sum(map(len, group[1]))))
 
 def judge(texts):
@@ -73,21 +77,25 @@ class Ending(NamedTuple):
     is_permanent: bool = False  # the fault is still there when the job is resumed
     options: tuple[str, ...] = ()
     remedy: tuple[str, ...] = ()  # the options that the user adds to the command in the error
+    edit: tuple[str, str] = ("", "")  # what the user replaces in the job's file
+    is_local: bool = False  # its options do not apply to the workers of a cluster
 
 
 ENDINGS = {
     "map": Ending("count", "the service is down", "map"),
     "skipped": Ending("count", "the service is down", "map", is_permanent=True, remedy=("--skip-bad", "1")),
     "reduce": Ending("count", "the service is down", "reduce", options=("-R", "3")),
-    "corpus": Ending("chain", "the service is down", "score"),
+    "corpus": Ending("chain", "the service is down", "score", options=("--like-input",)),
     "crash": Ending("count", "in/5.jsonl, byte 0", "crash", is_permanent=True, remedy=("--skip-bad", "1")),
     "timeout": Ending(
         "count", "it read nothing", "hang", options=("--task-timeout", "3"), remedy=("--task-timeout", "600")
     ),
     "malformed": Ending("count", "--skip-bad", remedy=("--skip-bad", "1")),
     "malformed-corpus": Ending("chain", "--skip-bad", remedy=("--skip-bad", "1")),
-    "memory": Ending("sizes", "too large", options=("--memory", "200MiB"), remedy=("--memory", "2GiB")),
-    "killed": Ending("count", "SIGKILL", "kill", remedy=("-j", "1")),
+    "resources": Ending("Hungry", "request more in resources", edit=('"40MiB"', '"220MiB"')),
+    "memory": Ending("sizes", "too large", options=("--memory", "200MiB"), remedy=("--memory", "2GiB"), is_local=True),
+    "killed": Ending("count", "SIGKILL", "kill"),
+    "fewer-workers": Ending("count", "SIGKILL", "kill", remedy=("-j", "1"), is_local=True),
 }
 
 
@@ -105,8 +113,7 @@ class Place:
         self.folder = folder
         self.options = options
         self.prefix = prefix  # of the output
-        root = Path(__file__).parents[2]
-        self.environment = environment or {**os.environ, "PYTHONPATH": str(root), "TMPDIR": str(folder)}
+        self.environment = {**(environment or os.environ), "PYTHONPATH": str(Path(__file__).parents[2])}
 
     def run(self, *words):
         command = [sys.executable, "-P", watched_driver.__file__, "tasks.log", *words]
@@ -161,7 +168,9 @@ def write_job(folder, *, is_malformed=False):
 CASES = [
     pytest.param(place, name, marks=() if place == "local" or name == "skipped" else pytest.mark.slow)
     for place in ("local", "store", "cluster", "dask")
-    for name in ENDINGS
+    for name, ending in ENDINGS.items()
+    if place in ("local", "store") or not ending.is_local
+    if (place, name) != ("store", "resources")  # the threads for a store's requests get more memory than it takes
 ]
 
 
@@ -181,6 +190,7 @@ def test_the_command_in_the_error_finishes_the_job_and_repeats_no_finished_task(
 
     if not ending.is_permanent:
         (place.folder / "fault").unlink()
+    (place.folder / "jobs.py").write_text((place.folder / "jobs.py").read_text().replace(*ending.edit))
     program, *words = shlex.split(re.search("continue with `(.*)`", error)[1])
     resumed = place.run(*words, *ending.remedy)
     assert (program, resumed.status) == ("mrcore", 0), resumed.err
@@ -191,3 +201,82 @@ def test_the_command_in_the_error_finishes_the_job_and_repeats_no_finished_task(
     undisturbed = place.run(*command, *ending.remedy, "-o", f"{place.prefix}undisturbed/")
     assert undisturbed.status == 0, undisturbed.err
     assert place.files("out") == place.files("undisturbed")
+
+
+WEIGHED = """
+import os
+import mrcore as mr
+import weights
+
+def weigh(line):
+    if b"document 5" in line and os.path.exists(FAULT):
+        raise ConnectionError("the service is down")
+    return "total", weights.of_line()
+
+def job(paths):
+    return mr.read_text(paths).map(weigh).reduce_by_key(mr.Sum())
+"""
+
+
+@pytest.mark.parametrize(
+    "place",
+    ["local", "cluster", *[pytest.param(name, marks=pytest.mark.slow) for name in ("store", "dask")]],
+    indirect=True,
+)
+def test_no_task_of_the_old_code_survives_an_edit(place):
+    write_job(place.folder)
+    (place.folder / "fault").touch()
+    (place.folder / "jobs.py").write_text(f"FAULT = {str(place.folder / 'fault')!r}\n{WEIGHED}")
+    (place.folder / "weights.py").write_text("def of_line():\n    return 1\n")
+    command = "run", "jobs.py:job", "in", "--split", "file", *place.options, "--resume", "-o", f"{place.prefix}out/"
+    assert "the finished tasks are kept" in place.run(*command).err
+
+    (place.folder / "fault").unlink()
+    (place.folder / "weights.py").write_text("def of_line():\n    return 1000\n")
+    resumed = place.run(*command)
+    assert resumed.status == 0, resumed.err
+    assert "0 finished tasks are kept; stage 0 (read_text, map, reduce_by_key, write_tsv) runs again, because its" in (
+        resumed.err
+    )
+    assert place.files("out")[Path("part-00000")] == b"total\t251000\n"
+
+
+@pytest.mark.parametrize(
+    "place",
+    ["local", *[pytest.param(name, marks=pytest.mark.slow) for name in ("store", "cluster", "dask")]],
+    indirect=True,
+)
+def test_an_edit_of_the_last_corpus_step_keeps_the_passes_before_it(place):
+    write_job(place.folder)
+    (place.folder / "fault").write_text("score")
+    command = "run", "jobs.py:chain", "in", "--like-input", "--split", "file", *place.options
+    failed = place.run(*command, "--resume", "-o", f"{place.prefix}out/")
+    earlier_passes = {task for task in failed.committed if not task.startswith("p3.")}  # rewrite, hash and compare
+    assert len(earlier_passes) > 2 * FILES
+
+    code = (place.folder / "jobs.py").read_text()
+    edited = code.replace('fail("score", text)', "pass").replace("min=1)", "min=13).quality([], min_characters=2)")
+    (place.folder / "jobs.py").write_text(edited)
+    resumed = place.run(*command, "--resume", "-o", f"{place.prefix}out/")
+    assert resumed.status == 0, resumed.err
+    assert f"{len(earlier_passes)} finished tasks are kept; " in resumed.err
+    assert "runs again after its first 2 steps" in resumed.err
+    assert not resumed.began & earlier_passes
+    assert resumed.began >= failed.committed - earlier_passes
+
+    assert place.run(*command, "-o", f"{place.prefix}undisturbed/").status == 0
+    assert place.files("out") == place.files("undisturbed")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("place", ["cluster"], indirect=True)
+def test_the_command_in_the_error_removes_the_work_from_a_cluster(place):
+    write_job(place.folder)
+    (place.folder / "fault").write_text("map")
+    failed = place.run("run", "jobs.py:count", "in", "--split", "file", *place.options, "--resume", "-o", "out/")
+    assert list(place.folder.glob("machine-*/jobs/*/j*"))
+    cancel, remove = failed.err.splitlines()[-1].partition("remove them with: ")[2].split("; ")
+    assert place.run(*shlex.split(cancel)[1:]).status == 0
+    subprocess.run(shlex.split(remove), check=True)
+    assert os.listdir(place.folder / "out") == []
+    wait_for(lambda: not list(place.folder.glob("machine-*/jobs/*/j*")))

@@ -387,15 +387,16 @@ class DriverJob:
         for output in list(self._requested_outputs):
             if output.job == message.step and output != self._committed(message.step, output.task):
                 self.missed(output, LossReason.MISSING)
-        kept_tasks = 0
         attempts = ledger.jobs[message.step].stages[0].attempts
         finished = [AttemptId(message.step, 0, task, number) for task, number in enumerate(attempts) if number >= 0]
+        is_complete = _is_complete(ledger.jobs[message.step])
+        kept = [attempt for attempt in finished if attempt[:3] not in self._latest]  # this run has not started them
+        step.tasks.inbox.put(("kept", (len(kept), is_complete)))
+        for attempt in kept:
+            step.tasks.count_done(attempt, step.tasks.results[0, attempt.task], is_kept=True)
         for attempt in finished:
-            if attempt[:3] not in self._latest:  # this run has not started the task
-                kept_tasks += 1
-                step.tasks.count_done(attempt, step.tasks.results[0, attempt.task], is_kept=True)
             self._deliver(step, attempt.task, may_be_here=True)
-        step.tasks.inbox.put(("accepted", (_is_complete(ledger.jobs[message.step]), kept_tasks)))
+        step.tasks.inbox.put(("accepted", is_complete))
 
     def _apply(self, record: Record) -> None:
         """Applies a journal record to the driver's copy of its step's state.

@@ -130,7 +130,8 @@ class ClusterExecutor:
             raise
         self.slots = opened.slots
         self.workers = max(1, opened.slots)
-        self._runs.set_cluster_steps(opened)
+        for outdated_step in self._runs.set_cluster_steps(opened):
+            self._loop.call(functools.partial(self._job.end, outdated_step))
         self._opener.say(Noted("safe", opened.safe))
         return self
 
@@ -322,12 +323,15 @@ class ClusterExecutor:
                 raise payload
             if kind == "result":
                 return payload  # type: ignore[no-any-return]
-            if kind == "accepted":
-                is_complete, kept_tasks = payload
+            if kind == "kept":
+                kept_tasks, is_complete = payload
                 shown = shown_attempt(AttemptId(tasks.name, 0, 0, 0))
                 if self._place.kept is not None and (step := parse_step(shown.job)) is not None:
                     watcher.say(TasksKept(step[0], shown.stage, kept_tasks, has_work_left=not is_complete))
-                if self._detaches and not is_complete:
+                continue
+            # The payload of "accepted" is whether the step is already complete.
+            if kind == "accepted":
+                if self._detaches and not payload:
                     if merge_tasks is not None:
                         self._receive(merge_tasks, watcher)
                     raise JobDetached(self._runs.job)

@@ -68,16 +68,20 @@ class JobRuns:
         self._alive: Collection[str] = ()
         self._complete: Collection[str] = ()
 
-    def set_cluster_steps(self, opened: JobOpened) -> None:
+    def set_cluster_steps(self, opened: JobOpened) -> tuple[str, ...]:
         """Records which steps of earlier runs the cluster still has, and which of them are complete.
 
         Call it before this run's identity replaces the earlier one, which alone shows that some steps are outdated.
+
+        Returns:
+            The names of the outdated steps.
         """
         outdated = tuple([name for name in opened.steps if name in self._outdated or not self._is_valid_name(name)])
         if outdated != self._outdated:
             self._write("cluster", _Name(self.job, self._runs, outdated))
         self._alive = set(opened.steps).difference(outdated)
         self._complete = opened.complete
+        return outdated
 
     def name(self, number: int, half: int) -> str:
         """Returns the name on the cluster of a step's map tasks or merge, reusing an earlier run's name if resumable.

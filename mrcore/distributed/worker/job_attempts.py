@@ -83,6 +83,10 @@ class JobAttempts:
                 if message.reason is CancelReason.TIMED_OUT:
                     self._timeout_records[attempt] = _position_of(slot.record)
 
+    def release_processes(self) -> None:
+        """Gives up the job's processes, because they hold the code of an earlier run of the job."""
+        self._supply.release_all()
+
     def running(self) -> list[RunningAttempt]:
         """Returns the attempts that have not ended, with their progress."""
         return [RunningAttempt(attempt, progress) for attempt, progress in self._progress.items()]

@@ -88,6 +88,8 @@ class JobHere:
         self._contexts: dict[AttemptId, IndexedStepContext] = {}
         # Local import paths, by context blob and the driver's import path.
         self._import_paths: dict[tuple[str, tuple[bytes, ...]], tuple[bytes, ...]] = {}
+        # The blob of each of the driver's files and modules, by path. A resumed job may send other contents.
+        self._blob_names: dict[bytes, str] = {}
         self._fetchers: dict[str, Fetcher] = {}  # by step
         self._keys: dict[str, bytes] = {}  # by step
         self._slices: dict[AttemptId, list[InputKey]] = {}  # fetched slices to delete when each attempt ends
@@ -299,11 +301,21 @@ class JobHere:
 
     def _on_blob_downloaded(self, attempt: AttemptId, *, name: bytes, blob: str) -> None:
         """Links a blob into the job's directory if ``name`` is given, and starts the attempt if it is now ready."""
-        if name:
-            _link(self._place.blobs.path(blob), self._file(worker_copy_name(name)))
+        if name and self._is_new_content(target := self._file(worker_copy_name(name)), blob):
+            with writing(target), contextlib.suppress(FileNotFoundError):  # left by an earlier run of the job
+                os.unlink(target)
+            _link(self._place.blobs.path(blob), target)
+            self._blob_names[target] = blob
         self._waiting[attempt].blobs -= 1
         self._times[attempt].record_staged()
         self._begin_if_ready(attempt)
+
+    def _is_new_content(self, path: bytes, blob: str) -> bool:
+        """Whether a file or module does not have a blob's content yet. Ends the processes that have another one."""
+        earlier_blob = self._blob_names.get(path)
+        if earlier_blob not in (None, blob) and self._attempts is not None:
+            self._attempts.release_processes()
+        return earlier_blob != blob
 
     # ---- outputs of other workers -----------------------------------------------------------------
 
@@ -445,6 +457,9 @@ class JobHere:
         cache_key = waiting.task.context[0], driver_paths
         if cache_key not in self._import_paths:
             modules = self._contexts[waiting.start.attempt].modules
+            for module in modules:
+                if self._is_new_content(path := os.path.join(module.place, module.name), module.blob):
+                    self._blob_names[path] = module.blob
             self._import_paths[cache_key] = place_modules(self.folder, driver_paths, modules, self._place.blobs.path)
         return self._import_paths[cache_key]
 

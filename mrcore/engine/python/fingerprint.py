@@ -363,6 +363,8 @@ class _ObjectWalk(CanonicalHasher):
         if self._is_library(kind) or self.hash_in_isolation(kind) or self.hash_if_visited(kind):
             return
         attributes = {name: value for name, value in vars(kind).items() if name not in _CLASS_NAMES}
+        if self._indirect and any(base.__module__ == "mrcore.dataflow.mapreduce" for base in kind.__mro__):
+            attributes.pop("resources", None)  # a job that ran out of memory is resumed with more
         if annotations := annotations_of(kind):
             attributes["__annotations__"] = annotations
         if isinstance(kind, enum.EnumType) and (member_state := unpickled_member_state(kind)):

@@ -143,13 +143,17 @@ class LocalSupply:
             # A step without user functions can run in any of the job's processes.
             required = environment._replace(places=environment.places or previous.places)
             if (fresh and not self._is_fresh) or not previous.matches(required):
-                self._release_workers(list(self.workers.values()))
+                self.release_all()
         if environment.places is not None:
             self._release_workers([slot for slot in self.workers.values() if slot.process.refuses_user_code])
         if previous is None or environment.places is not None:
             self._environment = environment
         self._is_fresh |= fresh
         self._target = max(self._target, processes)
+
+    def release_all(self) -> None:
+        """Releases all processes. :meth:`start_missing` replaces them."""
+        self._release_workers(list(self.workers.values()))
 
     def start_missing(self) -> None:
         """Starts processes and attaches them to the job until the target number is reached.
