@@ -321,8 +321,10 @@ mr_status mr_json_read(mr_json *json, const uint8_t *text, size_t len, size_t st
             if (start >= stop)
                 return MR_OK;
             walk.mark = marks->at + marks->before + 1;
-            if (*walk.mark == end && all_blank(text, start, end))
+            if (*walk.mark == end && all_blank(text, start, end)) {
+                json->blank_lines++;
                 continue;
+            }
             walk.row = *rows;
             size_t rounded_before = json->rounded.count;
             if (!read_line(&walk, start, end)) {

@@ -113,6 +113,7 @@ typedef struct {
     size_t fault_at;
     uint32_t fault_column;   /* column with the invalid value, or MR_JSON_NONE for the whole line */
     mr_json_rounded rounded; /* accumulated across calls; the caller clears it */
+    size_t blank_lines;      /* accumulated across calls */
     size_t next;             /* offset of the first unread line */
     size_t start[MR_BATCH];  /* offsets of the rows that were read */
 } mr_json;

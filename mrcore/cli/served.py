@@ -66,6 +66,8 @@ class ServedJob:
                     os.chdir(cwd)
             check_inputs(arguments, self._order.roots)
             os.environ.update(load_variables(self._order.variables))
+            if self._order.resumes is not None:
+                _resume_failed_work_in_store(arguments)
             if "job" in arguments:
                 self._compare_libraries(arguments.job)
             elif getattr(arguments, "executor", "") == "local" and arguments.verb != "streaming":
@@ -152,3 +154,18 @@ def _enter() -> None:
 
 if __name__ == "__main__":
     _enter()
+
+
+def _resume_failed_work_in_store(arguments: argparse.Namespace) -> None:
+    """Replaces ``--overwrite`` with ``--resume`` if the output is in a store that holds the work of a failed run.
+
+    The service does this for a directory, but does not contact stores.
+    """
+    from mrcore.base.urls import is_url
+    from mrcore.runtime.sinks.names import parts_sink
+
+    output = os.fsencode(getattr(arguments, "output", None) or "")
+    may_resume = "resume" in arguments and arguments.overwrite and not getattr(arguments, "single", False)
+    if may_resume and is_url(output) and parts_sink(output, overwrite=False, resume=True).has_failed_work():
+        arguments.overwrite = False
+        arguments.resume = True

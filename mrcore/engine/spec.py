@@ -319,6 +319,7 @@ class BuildTable(Computation, frozen=True, tag="build"):
 
     join: Lookup
     bytes_max: int
+    is_required: bool = False  # a larger table fails the task, so that a run with more memory repeats it
 
 
 class AnalyticTask(Computation, frozen=True, tag="analytic"):

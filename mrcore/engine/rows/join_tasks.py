@@ -93,8 +93,9 @@ def run_build_table(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     env.drop()
     table = table_of(source, operator.join, min(operator.bytes_max, spec.memory), env)
     if table is None:
-        if operator.bytes_max > spec.memory:  # the limit was planned by an earlier run, which had more memory
-            raise build_side_too_large(spec.memory)
+        # A limit above the task's memory was planned by an earlier run, which had more.
+        if operator.is_required or operator.bytes_max > spec.memory:
+            raise build_side_too_large(min(operator.bytes_max, spec.memory))
         return TaskResult(spec.task, env.output, 0, 0, 0, 0)
     file = write_table(env.output, table, env.progress, sync=spec.sync, disk=env.disk)
     bytes_in = sum(span.size for span in source.spans)

@@ -24,6 +24,7 @@ from mrcore.formats.csv.csv_header import row_end
 from mrcore.formats.row_form import Columnar, ColumnFiles, Csv, JsonLines, TableFile, TextLines
 from mrcore.kernels.base.hash import drawn
 from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.formats.json import JsonReader
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import changed, open_input
 from mrcore.storage.inputs.remote_files import read_at, read_into
@@ -65,7 +66,7 @@ class RowReader:
         self._form = source.form
         self._memory = memory
         self._progress = progress
-        self._log = log if source.skips else None
+        self._log = log  # it gets row counts even without skipping, because a resumed job may begin to skip
         self.skipped = 0
         self.rows = 0
         self.pruned = 0
@@ -187,12 +188,18 @@ class RowReader:
             )
             if self._log is not None:
                 self._log.begin(span.path, goes_on=span.start > data_start)
+            lines_before = self._parsed_lines(reader)
             try:
                 yield from self._read(fd, span, reader, first)
                 if self._log is not None:
-                    self._log.end(self._rows_before(0))
+                    is_counted = self._source.skips
+                    self._log.end(self._rows_before(0) if is_counted else self._parsed_lines(reader) - lines_before)
             finally:
                 reader.end()
+
+    def _parsed_lines(self, reader: TextReader) -> int:
+        """Returns the rows of CSV, or the lines, read so far if none was skipped. Counting line feeds is slower."""
+        return self.rows + self._unsampled_rows + (reader.blank_lines if isinstance(reader, JsonReader) else 0)
 
     def _add_range(self, span: Span, first: int, end: int) -> None:
         """Records the byte range of a partial span's rows, which the driver uses to verify guessed starts."""
@@ -233,7 +240,7 @@ class RowReader:
             if is_end and span.cut:
                 yield from self._read_to_truncation(fd, span, reader, buffered_bytes)
             parsed_bytes = buffered_bytes if is_end and span.cut else reader.next
-            if self._log is not None and not isinstance(self._files, CsvRows):
+            if self._log is not None and self._source.skips and not isinstance(self._files, CsvRows):
                 self._row_count_base = self._rows_before(parsed_bytes)
             self._progress(min(parsed_bytes, max(0, span.stop - base)))
             reader.end()

@@ -136,6 +136,7 @@ cdef extern from "formats/mr_json.h" nogil:
         mr_json_fault fault
         size_t fault_at
         uint32_t fault_column
+        size_t blank_lines
         size_t next
         size_t *start
     void mr_json_begin(mr_json *json, size_t at)

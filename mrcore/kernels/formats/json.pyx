@@ -154,6 +154,11 @@ cdef class JsonReader(TextReader):
         self.json.marks.room = count
         return 0
 
+    @property
+    def blank_lines(self):
+        """The number of blank lines that all calls of :meth:`read` have passed over."""
+        return self.json.blank_lines
+
     def begin(self, const uint8_t[::1] data not None, size_t at=0):
         """Starts reading ``data`` at the line at offset ``at``. The data must not change until the next call."""
         self.open(data, at)

@@ -72,7 +72,9 @@ def build_table(
     size = GROWTH * rows.raw_bytes + HEADER_BYTES
     if rows.raw_bytes * max(2, steps.sizing.slots) <= PRIVATE_BYTES and (is_planned or size <= limit):
         return Table(source, size, rows.fraction)
-    spec = TaskSpec(0, source, (BuildTable(join, limit),), PartWrite(), steps.grant.memory, steps.grant.survives)
+    spec = TaskSpec(
+        0, source, (BuildTable(join, limit, is_planned),), PartWrite(), steps.grant.memory, steps.grant.survives
+    )
     (result,), _ = steps.run(index, Step("build", [spec], stays=True))
     steps.counters.add_maps([result], native=True, reads_input=False)
     if not result.check:

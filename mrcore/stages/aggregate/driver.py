@@ -254,15 +254,17 @@ class AggregateTasks(StageTasks):
         Returns the results of the shuffle, or None if guessing does not apply or a guess was wrong. The caller then
         falls back to the normal shuffle.
         """
-        # Rows misparsed after a wrong guess would count against the limit on skipped rows.
-        if not self.has_map_tasks or self.steps.grant.skips:
-            return None
-        specs = self.map_specs()
+        specs = self.map_specs() if self.has_map_tasks else []
         if not specs or specs[0].unaligned_rows is None:
             return None
+        from mrcore.engine.scan.row_boundaries import is_cut
         from mrcore.runtime.stages.csv_splits import confirmed, count_verified
 
-        self.steps.execution.record_plan_without_skips(self.index)
+        if any(is_cut(span) for spec in specs for span in spec.spans):  # otherwise no task has to guess
+            # Rows misparsed after a wrong guess would count against the limit on skipped rows.
+            if self.steps.grant.skips:
+                return None
+            self.steps.execution.record_plan_without_skips(self.index)
         reduces = self.reduce_specs(())
 
         def reduces_if_right(maps: Sequence[TaskResult]) -> list[TaskSpec]:
