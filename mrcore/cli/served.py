@@ -152,10 +152,6 @@ def _enter() -> None:
         exit_process(requests, ServedJob(order, record).run(requests))
 
 
-if __name__ == "__main__":
-    _enter()
-
-
 def _resume_failed_work_in_store(arguments: argparse.Namespace) -> None:
     """Replaces ``--overwrite`` with ``--resume`` if the output is in a store that holds the work of a failed run.
 
@@ -169,3 +165,7 @@ def _resume_failed_work_in_store(arguments: argparse.Namespace) -> None:
     if may_resume and is_url(output) and parts_sink(output, overwrite=False, resume=True).has_failed_work():
         arguments.overwrite = False
         arguments.resume = True
+
+
+if __name__ == "__main__":
+    _enter()

@@ -3422,7 +3422,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             split: bytes per map task, as a number or as text such as ``"64MiB"``; or ``"file"`` for one task per file.
             single: write one file, in the order of :meth:`collect`.
             overwrite: replace existing output.
-            resume: continue an interrupted job in ``path``, if there is one; see :func:`mrcore.run`.
+            resume: continue an interrupted or failed job in ``path``, if there is one; see :func:`mrcore.run`.
             executor, workers, memory: as for :meth:`collect`.
             run: if False, return a :class:`mrcore.Sink` to run later with :func:`mrcore.run`. In that case, pass
                 ``executor``, ``workers``, ``memory`` and ``split`` to ``mr.run()``.

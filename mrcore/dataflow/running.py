@@ -141,10 +141,11 @@ def run(
         split: bytes per map task, as a number or as text such as ``"64MiB"``; or ``"file"`` for one task per file.
         single: write one file, sorted as a whole.
         overwrite: replace existing output.
-        resume: continue an interrupted job in ``output``. Only the missing work runs, plus any stages whose code has
-            changed. If there is nothing to continue, the job starts from the beginning; if the output is complete,
-            nothing runs. It is an error if an input, or an option that affects the result, has changed. It is also an
-            error to change ``split`` for an interrupted job, or to change the code when the output is already complete.
+        resume: continue an interrupted or failed job in ``output``. Only the missing work runs, plus any stages whose
+            code has changed. If there is nothing to continue, the job starts from the beginning; if the output is
+            complete, nothing runs. If an input, or an option that affects the result, has changed, a failed job starts
+            over, and otherwise that is an error. It is also an error to change ``split`` for an interrupted job, or to
+            change the code when the output is already complete.
         verify: test on the job's values that the combiner is associative, and that an aggregate has its declared
             properties.
         compression, all_files: as for :func:`mrcore.read_text`.

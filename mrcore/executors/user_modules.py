@@ -34,7 +34,7 @@ class UserModules:
         self._seen = 0  # len(sys.modules) at the last scan
         self.is_prepared = False
         self._mtimes_ns: dict[str, int] = {}  # modification time by module path
-        self._task_began_ns = 0  # since the epoch
+        self._task_began_ns = time.time_ns()
         self._settings: InterpreterSettings | None = None  # saved before the current job's functions were loaded
         self._data_bytes = 0  # the process's data size before the current job's functions were loaded
 

@@ -30,6 +30,7 @@ from mrcore.errors import (
     UsageError,
     shown,
 )
+from mrcore.formats.discovery.paths import PIPE_COPY
 from mrcore.plan.options import ClusterPlace, EnginePlace
 from mrcore.resources import make_stack
 from mrcore.runtime.consumed_input import consume_standard_input
@@ -758,6 +759,8 @@ class JobScope:
             return True
         # A resumed run would find the same corrupt files. The other jobs are not wanted any more, or cannot be resumed.
         if isinstance(error, CorruptionError | JobCancelledError) or self._sinks.writes_dataset:
+            return False
+        if any(source.path.endswith(PIPE_COPY) for source in self._inputs):
             return False
         if isinstance(error, MrcoreError) and (error._is_cancelled or error._is_fenced):
             return False

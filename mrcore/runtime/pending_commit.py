@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 
 from mrcore.engine.spec import TaskResult
+from mrcore.executors.job_events import TasksKept
 from mrcore.runtime.results import JobResult, JobResults, readers_of
 from mrcore.runtime.sinks.store_journal import Batch
 from mrcore.runtime.skipped import Skipped
@@ -70,6 +71,9 @@ def finish_commit(steps: StageSteps, pending: PendingCommit) -> JobResults:
     """Commits the recorded parts, and returns the job's results."""
     scope = steps.execution
     scope.begin_record(0)
+    scope.control.say(
+        TasksKept(0, 0, len({part[0] for parts in pending.parts.values() for part in parts}), has_work_left=False)
+    )
     for sink in scope.stores:
         sink.parts = [
             TaskResult(task, url.encode(), 0, size, 0, records, check, types=types, folder=folder, uploaded=size)

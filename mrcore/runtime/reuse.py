@@ -30,6 +30,7 @@ class Reuse(NamedTuple):
     changed_stages: list[int]  # the stages that run again, wholly or in part, in ascending order
     unchanged_passes: dict[int, int]  # for each changed chain of corpus steps, how many leading steps stay valid
     reason: str  # why the first of the changed stages runs again
+    upgraded_from: str  # the version of mrcore or Python of the earlier run, if it is another one
 
 
 def plan_reuse(old: Identity, new: Identity, graph: StageGraph) -> Reuse:
@@ -60,22 +61,25 @@ def plan_reuse(old: Identity, new: Identity, graph: StageGraph) -> Reuse:
         [index for index in range(len(new.stages)) if index not in stages],
         passes,
         _reason_to_rerun(old, new, begins_to_skip=begins_to_skip),
+        upgraded_from(old, new),
     )
 
 
 def _reason_to_rerun(old: Identity, new: Identity, *, begins_to_skip: bool) -> str:
-    if version := upgraded_from(old, new):
-        return f"the job was started with {version}, and the upgrade may change the result"
+    if upgraded_from(old, new):
+        return "the upgrade may change the result"
     if old.slots != new.slots:
         return "another run has replaced the work"
     if old.is_widened != new.is_widened:
-        return "the types of its columns have changed"
+        return "the types of the columns have changed"
     if begins_to_skip:
         is_same_plan = old.stages == new.stages
         return (
-            "it needs another plan to skip rows" if is_same_plan else "its code, or its plan for skipping, has changed"
+            "skipping rows needs another plan"
+            if is_same_plan
+            else "the code has changed, or skipping rows needs another plan"
         )
-    return "its code or its plan has changed"
+    return "the code or the plan has changed"
 
 
 def digest_of_step(identity: Identity, number: int) -> str:
@@ -133,23 +137,33 @@ class ResumeNote:
         kept = self._finished.kept
         source = " from the store" if self._is_from_store else ""
         clauses = [f"resuming{source}: {kept:,} finished {'task is' if kept == 1 else 'tasks are'} kept"]
-        if self._reuse.changed_stages:
+        if self._reuse.upgraded_from:
+            clauses.append(f"the job was started with {self._reuse.upgraded_from}: {self._describe_upgrade()}")
+        elif self._reuse.changed_stages:
             clauses.append(self._describe_rerun())
-        elif next_stage is not None:
+        if next_stage is not None and not self._reuse.changed_stages:
             clauses.append(f"{self._describe_stage(next_stage)} runs its unfinished tasks")
         if kept and self._has_failed and self._runs_user_code():
             clauses.append("the files that your functions open are not compared with those of the failed run")
         note(f"{shown(self._output)}: {'; '.join(clauses)}")
+
+    def _describe_upgrade(self) -> str:
+        stage_count = len(self._graph.stages)
+        kept_count = stage_count - len(self._reuse.changed_stages)
+        if kept_count == stage_count:
+            return "its finished tasks are reused"
+        if kept_count:
+            return f"finished tasks are reused in {kept_count} of {stage_count} stages, and {self._describe_rerun()}"
+        return f"the whole job runs again, because {self._reuse.reason}"
 
     def _describe_rerun(self) -> str:
         first, *later = self._reuse.changed_stages
         text = f"{self._describe_stage(first)} runs again"
         if unchanged_count := self._reuse.unchanged_passes.get(first):
             text += f" after its first {'step' if unchanged_count == 1 else f'{unchanged_count} steps'}"
-        text += f", because {self._reuse.reason}"
         if later:
             text += f", and so {'does 1 later stage' if len(later) == 1 else f'do {len(later)} later stages'}"
-        return text
+        return f"{text}, because {self._reuse.reason}"
 
     def _describe_stage(self, index: int) -> str:
         return f"stage {index} ({self._graph.stages[index].kind.name_tasks(self._graph, index)})"

@@ -154,7 +154,7 @@ def test_a_job_is_resumed_from_its_journal_in_a_store(release, tmp_path):
     done = store_job_case.run(unpack(release, "job_in_store", tmp_path), "resumed")
     assert done.stdout == "[('be', 1), ('to', 2)]\n", done
     if HAS_SAME_PYTHON:
-        assert "resuming from the store; tasks whose uploads are kept: 2" in done.stderr
+        assert "resuming from the store: 2 finished tasks are kept" in done.stderr
 
 
 @pytest.mark.parametrize("release", releases_with("tasks_in_store"))

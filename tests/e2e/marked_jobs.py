@@ -106,7 +106,7 @@ class MarkedJob:
     def resume(self, *args, **how):
         """Goes on, with one process, and says so if it does not."""
         done = self.run("--resume", "-j", "1", *args, **how)
-        assert (done.status, done.out, done.err) == (0, b"", b""), done
+        assert (done.status, done.out, done.err_after_resuming) == (0, b"", b""), done
         assert self.shell.gone()
 
     def undisturbed(self):

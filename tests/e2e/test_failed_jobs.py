@@ -235,8 +235,9 @@ def test_no_task_of_the_old_code_survives_an_edit(place):
     (place.folder / "weights.py").write_text("def of_line():\n    return 1000\n")
     resumed = place.run(*command)
     assert resumed.status == 0, resumed.err
-    assert "0 finished tasks are kept; stage 0 (read_text, map, reduce_by_key, write_tsv) runs again, because its" in (
-        resumed.err
+    assert (
+        "0 finished tasks are kept; stage 0 (read_text, map, reduce_by_key, write_tsv) runs again, because the code"
+        in (resumed.err)
     )
     assert place.files("out")[Path("part-00000")] == b"total\t251000\n"
 

@@ -3,6 +3,7 @@
 import importlib
 import os
 import sys
+import time
 
 import pytest
 
@@ -28,6 +29,15 @@ def test_a_module_edit_is_detected_once_the_module_was_recorded(module):
     os.utime(module, ns=(1, 1))
     assert modules.are_edited()
     modules.note()  # what is loaded is still the old one
+    assert modules.are_edited()
+
+
+def test_a_module_that_was_written_during_the_task_that_loaded_it_counts_as_edited(module):
+    modules = UserModules()
+    importlib.import_module("module_of_mine")
+    now_ns = time.time_ns()
+    os.utime(module, ns=(now_ns, now_ns))
+    modules.note()
     assert modules.are_edited()
 
 

@@ -276,14 +276,16 @@ def test_a_job_goes_on_skipping_with_the_bytes_of_an_undisturbed_run(shell, word
         else:
             lines = [json.dumps({"key": f"k{row % 7}", "n": row, "text": f"w{row % 999}"}) for row in range(rows)]
             text = "".join([line + ("\n" if row % 1000 else "\n \n\n") for row, line in enumerate(lines)])
-        shell.write(f"{kind}/{number}.{kind.replace('json', 'jsonl')}", (text + "{,1,2,3,4\n" * (number == 2)).encode())
+        shell.write(
+            f"{kind}/{number}.{kind.replace('json', 'jsonl')}", (text + ("{,1,2,3,4\n" if number == 2 else "")).encode()
+        )
     command = *words, *(() if "--split" in words else ("--split", "512KiB")), "-j", "1"
     failed = shell.run(*command, "-o", "out/", "--resume")
     assert failed.status == 3 and b"the finished tasks are kept" in failed.err
     resumed = shell.run(*command, "-o", "out/", "--resume", "--skip-bad", "1")
     assert resumed.status == 0, resumed.err
     assert (b" 0 finished tasks" not in resumed.err) == keeps_tasks
-    assert (b"because it needs another plan to skip rows" not in resumed.err) == keeps_tasks
+    assert (b"because skipping rows needs another plan" not in resumed.err) == keeps_tasks
     assert shell.run(*command, "-o", "undisturbed/", "--skip-bad", "1").status == 0
     assert files_of(shell.folder / "out") == files_of(shell.folder / "undisturbed")
     assert re.search(rb'"(row|line)": 60\d{3}', files_of(shell.folder / "out")["_skipped.jsonl"])

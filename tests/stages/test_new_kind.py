@@ -85,7 +85,7 @@ def test_a_new_kind_explains_itself(start):
     )
     text = output_of(start(code))
     assert "  reduce   reverse each line ▸ text lines\n" in text
-    assert "map        4 tasks, one per file: lines, reversed\n" in text
+    assert "map        4 tasks, one per file, 11 bytes each: lines, reversed\n" in text
 
 
 def test_a_new_kind_resumes_without_repeating_a_finished_task(start, tmp_path):

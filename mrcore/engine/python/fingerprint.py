@@ -363,7 +363,7 @@ class _ObjectWalk(CanonicalHasher):
         if self._is_library(kind) or self.hash_in_isolation(kind) or self.hash_if_visited(kind):
             return
         attributes = {name: value for name, value in vars(kind).items() if name not in _CLASS_NAMES}
-        if self._indirect and any(base.__module__ == "mrcore.dataflow.mapreduce" for base in kind.__mro__):
+        if self._indirect and any(map(_is_map_reduce, kind.__mro__)):
             attributes.pop("resources", None)  # a job that ran out of memory is resumed with more
         if annotations := annotations_of(kind):
             attributes["__annotations__"] = annotations
@@ -487,6 +487,11 @@ _ObjectWalk.handlers = {
     bytearray: _ObjectWalk._bytes,
     memoryview: _ObjectWalk._bytes,
 }
+
+
+def _is_map_reduce(kind: type) -> bool:
+    """Whether a class is :class:`mrcore.MapReduce`, which this layer cannot import."""
+    return kind.__name__ == "MapReduce" and str(kind.__module__).partition(".")[0] == "mrcore"
 
 
 def _flattened(parts: dict[str, Any]) -> list[Any]:
