@@ -35,6 +35,7 @@ class MrcoreError(Exception):
 
     exit_code = 1
     _is_local = False  # the failure may be specific to this machine
+    _exceeds_skip_limit = False  # a retry would find the same bad records
     _is_fenced = False  # another driver has taken over the output
     # Whether the job may be rerun with types inferred from all rows; None if no job has run.
     _may_widen: bool | None = None

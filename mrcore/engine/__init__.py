@@ -3,7 +3,7 @@
 Start with ``spec``, which describes a task and its result, and ``task``, the entry point.
 
 - A task's resources: ``environment``, ``needs``, ``minimum_memory``, ``store_tasks``, ``interruption``.
-- User functions: ``task_plan``, ``context``, ``record_page``, ``tracers``.
+- User functions: ``task_plan``, ``context``, ``record_page``, ``task_pass``, ``tracers``.
 - Pickling of values: ``value_pickles``, ``running_code``, ``flag_pickles``.
 - Shared helpers: ``copy_task``, ``skipped_rows``, ``column_names``.
 

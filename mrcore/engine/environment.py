@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from mrcore.base.ids import AttemptId, Trace
     from mrcore.engine.record_page import Record, RecordPage
     from mrcore.engine.spec import Code, KeyRange, Span
+    from mrcore.engine.task_pass import TaskPass
     from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
     from mrcore.storage.intermediate.budget import DiskBudget
 
@@ -53,6 +54,7 @@ class TaskEnv:
         runs: the paths of the run files that the step's map tasks wrote, in task order.
         disk: the job's budget for intermediate files, if it has one.
         left_out: collects the rows that the current task skips.
+        current_pass: selects the records to run and handles their failures, if the task may skip some.
         definitions: keeps the globals of the user's script for the job's next task; if None, each task loads its own.
         traceparent: the trace context of the current attempt, for user functions; empty if the job is not traced.
     """
@@ -77,6 +79,7 @@ class TaskEnv:
         self.runs: tuple[bytes, ...] = ()
         self.disk: DiskBudget | None = None
         self.left_out = SkipLog()
+        self.current_pass: TaskPass | None = None
         self.definitions: LoadedDefinitions | None = None
         self.traceparent = ""
 

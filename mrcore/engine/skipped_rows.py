@@ -11,6 +11,7 @@ from typing import Any
 
 import msgspec
 
+from mrcore.errors import BadRecordError, MrcoreError, UserCodeError, plain_text
 from mrcore.storage.inputs.mapped import shown_name
 
 TYPE_CHECKING = False
@@ -85,6 +86,49 @@ class SkipReport(msgspec.Struct, frozen=True, array_like=True):
     goes_on: bytes
     last: bytes
     rows: int
+
+
+class FailedRecords(msgspec.Struct, frozen=True, array_like=True):
+    """How many records were skipped because user functions failed on them, and the error of one.
+
+    Attributes:
+        count: a batch counts as one record here.
+        text: the message, which names the record; empty if only crashes are known.
+        is_malformed: whether the error is a ``BadRecordError`` instead of a ``UserCodeError``.
+    """
+
+    count: int
+    text: str = ""
+    user_traceback: str = ""
+    is_malformed: bool = False
+
+    @classmethod
+    def of(cls, error: MrcoreError) -> FailedRecords:
+        """Describes one failure. The exception itself is not kept, because its frames hold the task's buffers."""
+        traceback = error.user_traceback if isinstance(error, UserCodeError) else ""
+        return cls(1, plain_text(str(error)), traceback, isinstance(error, BadRecordError))
+
+    def error(self, addition: str = "") -> MrcoreError:
+        """Returns the error as an exception, with ``addition`` after its message."""
+        text = "; ".join(filter(None, (self.text, addition)))
+        if self.is_malformed:
+            return BadRecordError(text)
+        error = UserCodeError(text)
+        if self.user_traceback:
+            error.user_traceback = self.user_traceback
+            error.add_note(self.user_traceback)
+        return error
+
+    def limit_error(self, limit: int) -> MrcoreError:
+        """Returns the error for a job that has more bad records than ``limit``."""
+        error = self.error(f"the bad records exceed the limit of {limit:,}: raise --skip-bad")
+        error._exceeds_skip_limit = True
+        return error
+
+
+def failure_reason(exception: str) -> str:
+    """Returns the reason that is listed for a record on which a function raised ``exception``, or crashed if empty."""
+    return ": ".join(filter(None, ("a function failed on it", exception)))
 
 
 class SkipLog:

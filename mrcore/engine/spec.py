@@ -15,7 +15,7 @@ import msgspec
 from mrcore.base.findings import Finding
 from mrcore.engine.expr.expressions import Expression
 from mrcore.engine.operators.row_spec import Grouping, Lookup, RowStep, Sampling, Select
-from mrcore.engine.skipped_rows import SkipReport
+from mrcore.engine.skipped_rows import FailedRecords, SkipReport
 from mrcore.formats.discovery.message_ranges import MessageRange
 from mrcore.formats.row_form import Column, RowForm, TableForm
 from mrcore.formats.text.key_extraction import REGEX as REGEX
@@ -122,6 +122,7 @@ class Code(msgspec.Struct, frozen=True, array_like=True):
     ceiling: int = 0  # bytes that a worker process may map while it runs the functions; 0: no limit
     memory: int = 0  # the user's explicit limit on the bytes that the functions may map; 0 if not set
     libraries: tuple[Library, ...] = ()  # the libraries that the functions may import, for remote workers
+    skips: int = 0  # how many records a task may skip by running again; see mrcore.engine.python.skip_search
 
 
 class Elements(msgspec.Struct, frozen=True, array_like=True):
@@ -733,6 +734,7 @@ class TaskResult(msgspec.Struct, frozen=True):
     sizes: tuple[int, ...] = ()  # per partition: the bytes of a line sort, or the rows of a column file
     uploaded: int | None = None  # the bytes uploaded to an object store; the output is then a receipt
     summary: bytes = b""  # a corpus task's mrcore.corpus.task.Summary, if its output cannot include it
+    failed: FailedRecords | None = None  # the records that were skipped because functions failed on them
 
     @property
     def written(self) -> int:

@@ -61,6 +61,16 @@ def run_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         return TaskResult(spec.task, env.output, 0, 0, 0, 0, keys=NO_KEYS)
     if env.disk is not None:
         env.disk.begin()
+    has_skip_limit = spec.code is not None and spec.code.skips > 0
+    if has_skip_limit and not any(span.is_stream for span in spec.spans):  # a pipe can be read only once
+        from mrcore.engine.python.skip_search import run_skipping
+
+        return run_skipping(lambda: _run_once(spec, env), spec, env)
+    return _run_once(spec, env)
+
+
+def _run_once(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Makes one pass over a task's input. A pass that fails leaves no file, counter or finding."""
     env.left_out = SkipLog()
     token = TASK_MEMORY.set(spec.memory)
     try:

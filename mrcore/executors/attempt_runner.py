@@ -275,6 +275,8 @@ class Runner:
 
 def classify_failure(error: MrcoreError) -> FailureClass:
     """Returns an error's failure class, which determines whether the scheduler retries the task."""
+    if error._exceeds_skip_limit:
+        return FailureClass.BAD_INPUT
     if isinstance(error, UserCodeError) or (isinstance(error, BadRecordError) and error.record is not None):
         return FailureClass.USER_CODE
     if isinstance(error, DiskFullError):

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections import Counter
 
 from mrcore.base.ids import AttemptId
 from mrcore.engine.environment import TaskEnv, traceparent_of
 from mrcore.engine.parts import MEMORY_OUTPUT
 from mrcore.engine.task import run_task
-from mrcore.errors import BadRecordError, JobCancelledError, MrcoreError, UserCodeError
+from mrcore.errors import JobCancelledError, MrcoreError
 from mrcore.executors.base import NOBODY
 from mrcore.executors.job_events import AttemptBegan, AttemptEnded, Consumed, Noted, StageBegan, numbers_of
 from mrcore.storage.filesystem.files import reading
@@ -33,13 +32,11 @@ if TYPE_CHECKING:
 class Inline:
     """Runs steps without worker processes: for small input, for debugging, and as the reference for all executors.
 
-    A task is not retried, unless bad records may be skipped: then it is retried until it succeeds or the skip limit is
-    reached. An interrupted job cannot be resumed.
+    A task is not retried, and an interrupted job cannot be resumed.
 
     Args:
         folder: the directory for outputs.
         disk: the disk budget that the outputs count against.
-        skip_bad: how many records of the job may be skipped, each after it has failed twice.
         trace: the job's trace, if any.
         attachments: the job's environment variables and data files. The variables are set while a task runs.
     """
@@ -52,7 +49,6 @@ class Inline:
         folder: bytes,
         disk: DiskBudget | None = None,
         *,
-        skip_bad: int = 0,
         trace: Trace | None = None,
         attachments: Attachments | None = None,
     ) -> None:
@@ -60,7 +56,6 @@ class Inline:
         self._folder = folder
         self._disk = disk
         self._trace = trace
-        self._skips_left = skip_bad
         self._steps = 0
         self._definitions: LoadedDefinitions | None = None
 
@@ -114,7 +109,8 @@ class Inline:
         watcher.say(AttemptBegan(attempt, ""))
         token = MEMORY_OUTPUT.set((env.output, step.memory_parts))
         try:
-            result = self._run_with_skips(spec, env)
+            with _stdin_hidden_from_subprocesses(spec), self._variables_set():
+                result = run_task(spec, env)
         except JobCancelledError:
             raise
         except MrcoreError as error:
@@ -124,22 +120,6 @@ class Inline:
             MEMORY_OUTPUT.reset(token)
         watcher.say(AttemptEnded(attempt, "", "committed", numbers=numbers_of(result)))
         return result
-
-    def _run_with_skips(self, spec: TaskSpec, env: TaskEnv) -> TaskResult:
-        """Runs a task, retrying after a bad record and skipping records that fail twice, up to the job's limit."""
-        failure_counts: Counter[tuple[bytes, int]] = Counter()
-        env.skip = ()
-        while True:
-            try:
-                with _stdin_hidden_from_subprocesses(spec), self._variables_set():
-                    return run_task(spec, env)
-            except (UserCodeError, BadRecordError) as error:
-                if error.record is None or not self._skips_left:
-                    raise
-                failure_counts[error.record] += 1
-                if failure_counts[error.record] > 1:
-                    env.skip = (*env.skip, error.record)
-                    self._skips_left -= 1
 
     def _variables_set(self) -> contextlib.AbstractContextManager[None]:
         """Returns a context manager that sets the job's environment variables."""

@@ -355,7 +355,6 @@ class JobScope:
                 Inline(
                     self.work.path,
                     self.disk,
-                    skip_bad=options.retries.skip_bad,
                     trace=self._start_event_writer(),
                     attachments=options.attachments,
                 )

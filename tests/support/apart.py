@@ -44,8 +44,8 @@ class Apart(Inline):
 
     shares_folder = False
 
-    def __init__(self, folder: bytes, disk: DiskBudget | None = None, *, skip_bad: int = 0) -> None:
-        super().__init__(folder, disk, skip_bad=skip_bad)
+    def __init__(self, folder: bytes, disk: DiskBudget | None = None) -> None:
+        super().__init__(folder, disk)
         self._machines = [folder + b"-machine-%d" % number for number in range(MACHINES)]
         self._places: dict[bytes, bytes] = {}  # by name of an output, the folder in which it is
         self._tasks = 0

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.kernels.python.chain import Chain
+    from mrcore.kernels.python.record_filter import RecordFilter
 
 BATCH_RECORDS = 1 << 16  # the maximum records whose offsets are computed at a time
 NO_RECORD = -1  # the value in the shared slot for the current record's offset while no record is being processed
@@ -33,7 +34,7 @@ class BatchFeed:
         function: ``function(data, offsets)``.
         chain: receives each pair.
         tokenizer: defines the records; one of :data:`mrcore.kernels.text.tokenize.TOKENIZERS`.
-        cell: receives the offset of the current batch. This, ``skip`` and ``skipped`` work as in
+        cell: receives the offset of the current batch. This and the attributes for skipping work as in
             :class:`mrcore.kernels.python.pairs.RecordFeed`.
     """
 
@@ -42,6 +43,7 @@ class BatchFeed:
     ) -> None:
         self._cell = memoryview(bytearray(8)).cast("q") if cell is None else cell
         self.skip: Set[int] | None = None
+        self.record_filter: RecordFilter | None = None
         self._function = function
         self._chain = chain
         self._tokenizer = tokenizer
@@ -61,7 +63,9 @@ class BatchFeed:
             if not count:
                 return next_position if next_position == stop else position
             self.offset = self.base + int(self._offsets[0, 0])
-            if self.skip is not None and self.offset in self.skip:
+            if (self.skip and self.offset in self.skip) or (
+                self.record_filter and not self.record_filter.admits(self.offset)
+            ):
                 self.skipped += count
             else:
                 self._run(view, count)
@@ -74,10 +78,14 @@ class BatchFeed:
         """Calls the user function on a batch of ``count`` records, and pushes its results into the chain."""
         self._cell[0] = self.offset
         self.records += count
-        results = self._function(view, self._offsets[:count])
-        if results is None or isinstance(results, np.ndarray):
-            raise TypeError(f"map_batches() got {type(results).__name__}: yield pairs, or a pair of arrays")
-        self._chain.push_arrays(results, "map_batches", np.ndarray, _pairs)
+        try:
+            results = self._function(view, self._offsets[:count])
+            if results is None or isinstance(results, np.ndarray):
+                raise TypeError(f"map_batches() got {type(results).__name__}: yield pairs, or a pair of arrays")
+            self._chain.push_arrays(results, "map_batches", np.ndarray, _pairs)
+        except BaseException as error:
+            if self.record_filter is None or not self.record_filter.on_failure(error):
+                raise
         self._cell[0] = NO_RECORD
 
 

@@ -7,6 +7,7 @@ it. The output of the last one is pushed through the remaining steps, as in any 
 from __future__ import annotations
 
 import contextlib
+import itertools
 from collections.abc import Generator
 from typing import Any
 
@@ -30,19 +31,26 @@ def run_partition(
     ctx: Context,
     cell: memoryview,
     calls: Calls | None = None,
+    *,
+    on_failure: Callable[[BaseException], bool] | None = None,
+    on_end: Callable[[], None] | None = None,
 ) -> None:
     """Runs a task's elements through its steps. The functions' generators are closed at the end, even on error.
 
     Args:
         cell: receives the offset of the current record; see :class:`mrcore.kernels.python.pull.Partition`.
         calls: notified of each function call, if elements may contain the value iterators of groups.
+        on_failure: decides whether to continue after a function before the first ``map_partitions()`` has failed.
+        on_end: called after the last element. If it raises, no function sees the regular end of its partition.
     """
+    if on_end is not None:
+        elements = itertools.chain(elements, iter(on_end, None))
     with contextlib.ExitStack() as stack:
         start = 0
         for index, (kind, function) in enumerate(steps):
             if kind != MAP_PARTITIONS:
                 continue
-            partition = Partition(elements, steps[start:index], ctx, cell, calls, start)
+            partition = Partition(elements, steps[start:index], ctx, cell, calls, start, None if start else on_failure)
             stack.callback(partition.close)
             elements = elements_returned(function(partition), MAP_PARTITIONS, ctx)
             if isinstance(elements, Generator):  # a traceback would keep it and its resources open

@@ -44,6 +44,7 @@ if TYPE_CHECKING:
     from mrcore.formats.arrow.arrow_arrays import Batch
     from mrcore.formats.arrow.kept_columns import KeptColumn
     from mrcore.kernels.python.chain import Chain
+    from mrcore.kernels.python.record_filter import RecordFilter
 
 BYTES_MAX = 32 << 20  # buffered rows are passed to the function once they reach this size
 NO_RECORD = -1  # the value in the shared slot for the current record's offset while no record is being processed
@@ -60,7 +61,7 @@ class RowBatches:
         chain: receives the returned rows that the kernels do not handle.
         taker: runs the remaining steps natively, if that is possible.
         source: the source of the rows, or None if Python functions of an earlier stage produced them.
-        cell: receives the position of the current batch. This, ``skip`` and ``skipped`` work as in
+        cell: receives the position of the current batch. This and the attributes for skipping work as in
             :class:`mrcore.kernels.python.pairs.RecordFeed`.
         ctx: notified of the first JSON key that is dropped because it is not in the schema.
         progress: notified of the rows that the function has processed.
@@ -99,6 +100,7 @@ class RowBatches:
         self._rows = 0
         self._bytes = 0
         self.skip: Set[int] | None = None
+        self.record_filter: RecordFilter | None = None
         self.offset = 0
         self.records = 0
         self.skipped = 0
@@ -177,16 +179,22 @@ class RowBatches:
 
     def _call(self, batch: Batch) -> None:
         """Calls the user function on one batch, unless the batch is to be skipped, and passes on the result."""
-        if self.skip is not None and self.offset in self.skip:
+        if (self.skip and self.offset in self.skip) or (
+            self.record_filter and not self.record_filter.admits(self.offset)
+        ):
             self.skipped += batch.num_rows
             return
         self._cell[0] = self.offset
         self.records += batch.num_rows
-        for result in result_to_table(self._code.function(batch), self._output_columns).to_batches():
-            if self._taker is None:
-                self._feed.feed(self._rows_of(result, batch))
-            else:
-                self._pass_on(result, batch, self._taker)
+        try:
+            for result in result_to_table(self._code.function(batch), self._output_columns).to_batches():
+                if self._taker is None:
+                    self._feed.feed(self._rows_of(result, batch))
+                else:
+                    self._pass_on(result, batch, self._taker)
+        except BaseException as error:
+            if self.record_filter is None or not self.record_filter.on_failure(error):
+                raise
         self._cell[0] = NO_RECORD
 
     def _kept_texts(self, result: Batch) -> list[KeptColumn]:

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
     from mrcore.kernels.python.chain import Chain
+    from mrcore.kernels.python.record_filter import RecordFilter
     from mrcore.kernels.values.columns import Columns
 
 VALUES_MAX = 1 << 16  # values converted to Python objects at a time, unless a single row has more
@@ -84,8 +85,18 @@ class RowFeed:
         self._rest.skip = places
 
     @property
+    def record_filter(self) -> RecordFilter | None:
+        """Omits further rows, and handles failures; see :class:`mrcore.kernels.python.pairs.RecordFeed`."""
+        return self._all.record_filter
+
+    @record_filter.setter
+    def record_filter(self, rows: RecordFilter | None) -> None:
+        self._all.record_filter = rows
+        self._rest.record_filter = rows
+
+    @property
     def skipped(self) -> int:
-        """The number of rows skipped because they are in :attr:`skip`."""
+        """The number of rows skipped because of :attr:`skip` or :attr:`record_filter`."""
         return self._all.skipped + self._rest.skipped
 
     @property

@@ -7,11 +7,15 @@ function, such as a full disk, passes through unchanged.
 from __future__ import annotations
 
 import errno
+import functools
+import itertools
 import os
 import signal
 import sys
 import types
 from typing import Any
+
+from xxhash import xxh3_64_intdigest
 
 from mrcore.base.findings import Kind, report
 from mrcore.base.terminal import escape_controls
@@ -36,6 +40,7 @@ if TYPE_CHECKING:
 PACKAGE_DIRECTORY = os.path.abspath(os.path.join(__file__, "../../..")) + os.sep
 TEXT_MAX = 500  # characters of an exception's text
 TRACEBACK_MAX = 20_000  # characters; a longer traceback loses its middle, since it ends with the message
+SIGNATURE_FRAMES = 16  # the outermost frames of a traceback that distinguish failures
 _SECOND_LOOP = Kind(
     "second_loops",
     "a second loop over the values of a group continues where the first one stopped",
@@ -93,11 +98,8 @@ class UserErrors:
             case Enough() | Interrupted():
                 return
             # A TypeError or AttributeError indicates a bug in the user's code, even if mrcore raised it.
-            case MrcoreError() if not isinstance(error, TypeError | AttributeError):
-                if type(error).__module__.partition(".")[0] != "mrcore":  # the user derived its class from ours
-                    raise _wrapped(error, _describe_exception(error), where, record) from error
-            case KeyboardInterrupt():
-                if not _is_stop_request(error):
+            case MrcoreError() | KeyboardInterrupt() if not isinstance(error, TypeError | AttributeError):
+                if is_record_failure(error):
                     raise _wrapped(error, _describe_exception(error), where, record) from error
             case YieldError():
                 source_line = "" if error.place is None else " at {} line {}, in {}".format(*error.place)
@@ -149,6 +151,43 @@ class UserCode(UserErrors):
                 self._raise_for(error)
         finally:
             return_to(self._directory)
+
+
+def is_record_failure(error: BaseException) -> bool:
+    """Whether :class:`UserErrors` blames the current record for an exception, so that the record can be skipped."""
+    match error:
+        case Enough() | Interrupted() | RecordTooLarge() | OSError(errno=errno.ENOSPC | errno.EDQUOT):
+            return False
+        case MrcoreError() if not isinstance(error, TypeError | AttributeError):
+            return type(error).__module__.partition(".")[0] != "mrcore"  # the user derived its class from ours
+    return not _is_stop_request(error)
+
+
+def reason_of(error: BaseException) -> str:
+    """Returns the exception of a failed record as one line, without the record's location."""
+    if isinstance(error, YieldError | RefusedValue | ValuesReadError):
+        return shown(str(error)[:TEXT_MAX])
+    return _describe_exception(error)
+
+
+def signature_of(error: BaseException) -> int:
+    """Returns a 63-bit hash of an exception's class and of the places in the user's code that led to it.
+
+    It is equal for failures of the same kind, whatever values they quote, and after the functions are loaded again.
+    """
+    places: list[object] = []
+    entry = _traceback_of(error)
+    while entry is not None and len(places) < SIGNATURE_FRAMES:
+        if not _is_ours(entry):
+            places.append(_source_range(entry.tb_frame.f_code, entry.tb_lasti))
+        entry = entry.tb_next
+    return xxh3_64_intdigest(ascii((type(error).__qualname__, places)).encode()) >> 1
+
+
+@functools.lru_cache(1024)
+def _source_range(code: types.CodeType, offset: int) -> object:
+    """Returns the lines and columns of an instruction. Its offset would change when CPython specializes a call."""
+    return next(itertools.islice(code.co_positions(), max(0, offset) // 2, None), None)
 
 
 def report_second_loop() -> None:

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
     from mrcore.kernels.python.chain import Chain
+    from mrcore.kernels.python.record_filter import RecordFilter
 
 
 def _pattern_of(delimiter: bytes, *, takes_crlf: bool) -> re.Pattern[bytes]:
@@ -71,6 +72,7 @@ class DelimitedFeed:
         self._crlf_pattern = _pattern_of(delimiter, takes_crlf=True) if takes_crlf else None
         self.base = 0  # the offset of the fed data in its file
         self.skip: frozenset[int] | None = None  # the offsets of the records to skip
+        self.record_filter: RecordFilter | None = None
 
     @property
     def offset(self) -> int:
@@ -103,5 +105,6 @@ class DelimitedFeed:
         sizes = map(operator.add, map(len, records), delimiter_sizes)
         offsets = list(itertools.accumulate(sizes, initial=self.base + start))
         self._elements.skip = self.skip
+        self._elements.record_filter = self.record_filter
         self._elements.feed(records, offsets)
         return stop - unconsumed_bytes

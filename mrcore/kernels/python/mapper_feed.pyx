@@ -20,6 +20,7 @@ from mrcore.kernels.python.mapper cimport (
 from mrcore.kernels.python.pairs cimport (
     MR_TABLE_BATCH_KEY_MAX, NO_RECORD, NUMBERS, ORDERED, PairWriter, RecordFeed, mr_table_batch_put,
 )
+from mrcore.kernels.python.record_filter cimport begin_record, omits
 
 from mrcore.kernels.python.codec import TAG_FLOAT
 
@@ -107,6 +108,9 @@ cdef class MapperFeed(RecordFeed):
 
     cdef int run(self, const uint8_t *text, size_t size, size_t at) except -1:
         """Queues the record at offset ``at``, or runs it in Python if it is too long or the machine is disabled."""
+        if self.record_filter is not None and omits(self.record_filter, self.base + at):
+            self.skipped += 1
+            return 0
         if self.queued and (self.queued == QUEUE_RECORDS or at + size - self.queue_offset > QUEUE_BYTES):
             self.run_queue()
         if not self.queued:
@@ -137,6 +141,8 @@ cdef class MapperFeed(RecordFeed):
             self.write_pairs(&self.queue[first])
             self.records += next - first
             self.translated += next - first
+            if self.record_filter is not None and next > first:
+                self.set_current_record(&self.queue[next - 1])
             if stop != MR_MAPPER_PAUSED:
                 record = &self.queue[next]
                 next += 1
@@ -182,6 +188,8 @@ cdef class MapperFeed(RecordFeed):
         """Stores the record's input offset, so that an error can name the record."""
         self.offset = self.base + self.queue_offset + record.start
         self.cell[0] = self.offset
+        if self.record_filter is not None:
+            begin_record(self.record_filter, self.offset)
         return 0
 
     cdef int write_pairs(self, const mr_mapper_record *record) except -1:
@@ -190,7 +198,6 @@ cdef class MapperFeed(RecordFeed):
         cdef const mr_mapper_pair *end = self.machine.state.next_pair
         cdef const mr_mapper_pair *pair = pairs
         cdef PairWriter writer = self.writer
-        cdef double real
         while True:
             if self.decoder is None:
                 pair = fill_batch(writer, pair, end)
@@ -200,16 +207,29 @@ cdef class MapperFeed(RecordFeed):
             while pairs + record.pairs_end <= pair:
                 record += 1
             self.set_current_record(record)
-            if self.decoder is not None:
-                self.write_objects(pair)
-            elif not pair.value_size:
-                writer.take_int(pair.key, pair.key_size, pair.integer)
-            elif self.adder is not None and pair.value[0] == FLOAT:
-                memcpy(&real, pair.value + 1, sizeof(real))
-                self.adder.take_float(pair.key, pair.key_size, real)
+            if self.record_filter is None:
+                self.write_pair(pair)
             else:
-                writer.take_value(pair.key, pair.key_size, pair.value, pair.value_size)
+                try:
+                    self.write_pair(pair)
+                except BaseException as error:
+                    if not self.record_filter.on_failure(error):
+                        raise
             pair += 1
+
+    cdef inline int write_pair(self, const mr_mapper_pair *pair) except -1:
+        """Passes one pair to the writer, by the slow path."""
+        cdef double real
+        if self.decoder is not None:
+            self.write_objects(pair)
+        elif not pair.value_size:
+            self.writer.take_int(pair.key, pair.key_size, pair.integer)
+        elif self.adder is not None and pair.value[0] == FLOAT:
+            memcpy(&real, pair.value + 1, sizeof(real))
+            self.adder.take_float(pair.key, pair.key_size, real)
+        else:
+            self.writer.take_value(pair.key, pair.key_size, pair.value, pair.value_size)
+        return 0
 
     cdef int write_objects(self, const mr_mapper_pair *pair) except -1:
         """Decodes a pair to Python objects, and passes it to the chain's sink."""

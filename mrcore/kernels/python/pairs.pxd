@@ -4,6 +4,7 @@ from mrcore.kernels.base._c cimport int64_t, mr_status, uint8_t, uint32_t
 from mrcore.kernels.base.memory cimport Pages, Scratch
 from mrcore.kernels.python.chain cimport Chain, Sink
 from mrcore.kernels.python.codec cimport KeyCodec, ValueCodec
+from mrcore.kernels.python.record_filter cimport RecordFilter
 from mrcore.kernels.shuffle._c cimport mr_table
 from mrcore.kernels.shuffle.sort_buffer cimport SortBuffer
 from mrcore.kernels.shuffle.combiner cimport CountTable
@@ -121,6 +122,7 @@ cdef class RecordFeed:
     cdef public size_t base
     cdef readonly int64_t records, skipped
     cdef public object skip
+    cdef public RecordFilter record_filter
     cdef int64_t[::1] cell
     cdef int run(self, const uint8_t *text, size_t size, size_t at) except -1
 
@@ -129,4 +131,5 @@ cdef class ElementFeed:
     cdef Chain chain
     cdef readonly int64_t offset, records, skipped
     cdef public object skip
+    cdef public RecordFilter record_filter
     cdef int64_t[::1] cell

@@ -5,6 +5,7 @@ from typing_extensions import Buffer
 
 from mrcore.kernels.python.chain import Chain, Sink
 from mrcore.kernels.python.codec import KeyCodec, ValueCodec
+from mrcore.kernels.python.record_filter import RecordFilter
 from mrcore.kernels.shuffle.combiner import CountTable
 from mrcore.kernels.shuffle.sort_buffer import SortBuffer
 
@@ -54,6 +55,7 @@ class PairWriter(Sink):
 class RecordFeed:
     base: int
     skip: Set[int] | None
+    record_filter: RecordFilter | None
     @property
     def offset(self) -> int: ...
     @property
@@ -73,6 +75,7 @@ class RecordFeed:
 
 class ElementFeed:
     skip: Set[int] | None
+    record_filter: RecordFilter | None
     @property
     def offset(self) -> int: ...
     @property

@@ -24,6 +24,7 @@ from mrcore.kernels.base.memory cimport Pages, Scratch, reserve_scratch
 from mrcore.kernels.python._objects cimport SHORT_UTF8_BYTES, append_byte, short_utf8_of, str_of
 from mrcore.kernels.python.chain cimport END, Chain, Sink
 from mrcore.kernels.python.codec cimport STATE_TAG, KeyCodec, ValueCodec, may_imitate_none, put_int_value
+from mrcore.kernels.python.record_filter cimport admits
 from mrcore.kernels.shuffle._c cimport (
     MR_RADIX_ADD_SLACK, MR_TABLE_ADD_SLACK, mr_radix_add, mr_table_cursor, mr_table_next,
 )
@@ -420,6 +421,8 @@ cdef class RecordFeed:
         offset: the file offset of the current record.
         skip: a set of offsets, or None. These records are neither decoded nor run, and count in ``skipped`` instead of
             ``records``.
+        record_filter: a :class:`mrcore.kernels.python.record_filter.RecordFilter`, or None. It omits further records in
+            the same way, and may let the feed continue after an exception.
     """
 
     def __init__(self, Chain chain not None, str tokenizer="lines", bint lower=False, str encoding=None, *, cell=None):
@@ -472,16 +475,33 @@ cdef class RecordFeed:
         self.cell[0] = self.offset
         if self.skip is not None and self.offset in self.skip:
             self.skipped += 1
-            return 0
-        self.records += 1
-        if self.is_utf8 and not self.lower:
-            return self.chain.run(str_of(text, size, NULL), 0)
-        record = PyBytes_FromStringAndSize(<const char *>text, size)
-        if self.lower:
-            record = (<bytes>record).lower()
-        if self.encoding is not None:
-            record = (<bytes>record).decode(self.encoding)
-        return self.chain.run(record, 0)
+        elif self.record_filter is not None and not admits(self.record_filter, self.offset):
+            self.skipped += 1
+        elif (<UncheckedRecordRun><void *>run_record)(self, text, size) < 0:
+            return -1 if self.record_filter is None else self.record_filter.recover()
+        return 0
+
+
+# These types leave an exception pending for the caller. A `try` for each record would slow a cheap function by 5%.
+ctypedef int (*UncheckedRecordRun)(RecordFeed feed, const uint8_t *text, size_t size) noexcept
+ctypedef int (*UncheckedElementRun)(Chain chain, object element) noexcept
+
+
+cdef inline int run_element(Chain chain, object element) except -1:
+    return chain.run(element, 0)
+
+
+cdef inline int run_record(RecordFeed feed, const uint8_t *text, size_t size) except -1:
+    """Decodes a record, and runs the feed's chain on it."""
+    feed.records += 1
+    if feed.is_utf8 and not feed.lower:
+        return feed.chain.run(str_of(text, size, NULL), 0)
+    record = PyBytes_FromStringAndSize(<const char *>text, size)
+    if feed.lower:
+        record = (<bytes>record).lower()
+    if feed.encoding is not None:
+        record = (<bytes>record).decode(feed.encoding)
+    return feed.chain.run(record, 0)
 
 
 cdef class ElementFeed:
@@ -494,7 +514,7 @@ cdef class ElementFeed:
     Attributes:
         offset: the index of the current element among all elements fed, or the offset passed to :meth:`feed` for it.
         records: the number of elements that were run.
-        skip, skipped: the set of offsets to skip (or None), and the number of elements skipped.
+        skip, record_filter, skipped: as for :class:`RecordFeed`.
     """
 
     def __init__(self, Chain chain not None, *, cell=None):
@@ -510,9 +530,15 @@ cdef class ElementFeed:
             self.cell[0] = self.offset
             if self.skip is not None and self.offset in self.skip:
                 self.skipped += 1
-            else:
+            elif self.record_filter is None:
                 self.chain.run(element, 0)
                 self.records += 1
+            elif admits(self.record_filter, self.offset):
+                if (<UncheckedElementRun><void *>run_element)(self.chain, element) < 0:
+                    self.record_filter.recover()
+                self.records += 1
+            else:
+                self.skipped += 1
             self.offset += 1
         self.cell[0] = NO_RECORD
 

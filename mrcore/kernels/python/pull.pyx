@@ -35,7 +35,7 @@ cdef class ScanBuffer(Sink):
         on_empty: resumes the scan, and returns False if it has ended.
 
     Attributes:
-        offset: the offset of the last element pulled.
+        offset, previous_offset: the offsets of the last element pulled, and of the element before it.
         records: the number of elements pulled.
     """
 
@@ -44,7 +44,7 @@ cdef class ScanBuffer(Sink):
     cdef list elements
     cdef int64_t[BUFFERED_MAX] offsets
     cdef Py_ssize_t index
-    cdef readonly int64_t offset, records
+    cdef readonly int64_t offset, previous_offset, records
 
     def __init__(self, int64_t[::1] cell not None, on_full, on_empty):
         if not cell.shape[0]:
@@ -75,6 +75,7 @@ cdef class ScanBuffer(Sink):
             self.cell[0] = NO_RECORD
             if not self.on_empty():
                 raise StopIteration
+        self.previous_offset = self.offset
         self.offset = self.offsets[self.index]
         self.cell[0] = self.offset
         self.index += 1
@@ -94,12 +95,14 @@ cdef class Partition:
         steps, ctx, calls, level: as for :class:`mrcore.kernels.python.chain.Chain`.
         cell: the shared int64 with the current record's offset. It is -1 while the consumer runs, because the consumer
             may have read many records ahead.
+        on_failure: if given, it is called with such an error first. If it returns True, the iterator continues with the
+            source's next element instead.
     """
 
     cdef list kinds, functions
     cdef list iterators    # a stack: the source, then the result of each unfinished flat_map
     cdef list next_steps   # for each iterator, the step at which its elements continue
-    cdef object ctx, failure, variables
+    cdef object ctx, failure, variables, on_failure
     cdef int64_t[::1] cell
     cdef int64_t record    # the value of `cell` when the last element was returned
     cdef long thread
@@ -107,7 +110,8 @@ cdef class Partition:
     cdef Calls calls
     cdef size_t level
 
-    def __init__(self, source, steps, ctx, int64_t[::1] cell not None, Calls calls=None, size_t level=0):
+    def __init__(self, source, steps, ctx, int64_t[::1] cell not None, Calls calls=None, size_t level=0,
+                 on_failure=None):
         if not cell.shape[0]:
             raise IndexError("the buffer for the current record's offset must hold one int64, but is empty")
         self.calls = calls
@@ -119,6 +123,7 @@ cdef class Partition:
         self.iterators = [iter(source)]
         self.next_steps = [0]
         self.ctx = ctx
+        self.on_failure = on_failure
         self.cell = cell
         self.record = cell[0]
         self.cell[0] = NO_RECORD
@@ -137,7 +142,7 @@ cdef class Partition:
         try:
             self.cell[0] = self.record
             if PyThread_get_thread_ident() == self.thread:
-                element = self.pull()
+                element = self.pull() if self.on_failure is None else self.pull_past_failures()
             else:  # another thread, as in a pool's imap(): the functions still need the task's context variables
                 element = self.variables.copy().run(self._pull)
             self.record = self.cell[0]
@@ -155,8 +160,19 @@ cdef class Partition:
         return element
 
     def _pull(self):
-        """Calls the C method ``pull``, as a Python callable for ``Context.run``."""
-        return self.pull()
+        """Pulls the next element, as a Python callable for ``Context.run``."""
+        return self.pull() if self.on_failure is None else self.pull_past_failures()
+
+    cdef object pull_past_failures(self):
+        """Like ``pull``, but drops the rest of each source element whose failure ``on_failure`` accepts."""
+        while True:
+            try:
+                return self.pull()
+            except BaseException as error:
+                if not self.on_failure(error):
+                    raise
+            del self.iterators[1:]
+            del self.next_steps[1:]
 
     cdef object pull(self):
         """Returns the next element that comes out of the last step, or END."""

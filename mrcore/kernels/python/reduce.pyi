@@ -8,6 +8,7 @@ from mrcore.kernels.python.codec import KeyCodec, ValueCodec
 from mrcore.kernels.python.fold import Folder
 from mrcore.kernels.python.groups import Values
 from mrcore.kernels.python.output import Output
+from mrcore.kernels.python.record_filter import RecordFilter
 
 NAME_BYTES_MAX: int
 
@@ -34,6 +35,7 @@ class Reducer:
         on_second_loop: Callable[[], object] | None = None,
         counted_ones: bool = False,
         is_sum: bool = False,
+        group_filter: RecordFilter | None = None,
     ) -> None: ...
     @property
     def key(self) -> Any: ...

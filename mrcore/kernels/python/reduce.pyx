@@ -16,6 +16,7 @@ from mrcore.kernels.python.fold cimport Folder
 from mrcore.kernels.python.groups cimport NO_VALUE, Groups, Values, values_from, values_of
 from mrcore.kernels.python.key_groups cimport group_of
 from mrcore.kernels.python.output cimport Output
+from mrcore.kernels.python.record_filter cimport RecordFilter, admits
 
 from mrcore.kernels.base.hash import xxh3_64
 from mrcore.kernels.python.chain import elements_of_group
@@ -60,6 +61,7 @@ cdef class Reducer:
         reduce: a generator function ``reduce(key, values, ctx)``.
         each: whether the chain receives a separate ``(key, value)`` for every value.
         skip: the names of the groups to skip, or None. ``skipped`` counts them.
+        group_filter: omits further groups, by their index among all groups. They count as skipped too.
         page: shared memory of at least 4 + NAME_BYTES_MAX bytes, from which another process can read the current
             group's name. A uint32 length precedes the name, and is 0 while the name is absent or being written.
         calls: the chain's call stack, if its functions may receive the values of groups.
@@ -84,11 +86,14 @@ cdef class Reducer:
     cdef bint each, is_sum
     cdef uint8_t[::1] page
     cdef readonly int64_t skipped
+    cdef RecordFilter group_filter
+    cdef int64_t groups_read
 
     def __init__(self, blocks, KeyCodec keys not None, ValueCodec values not None, Chain chain not None,
                  Output output not None, *, size_t prefix=0, fold=None, reduce=None, ctx=None, bint each=False,
                  skip=None, page=None, bint orders_by_prefix=True, check=None, Calls calls=None,
-                 size_t held_bytes_max=0, on_second_loop=None, bint counted_ones=False, bint is_sum=False):
+                 size_t held_bytes_max=0, on_second_loop=None, bint counted_ones=False, bint is_sum=False,
+                 RecordFilter group_filter=None):
         self.groups = Groups(blocks, counted_ones)
         self.is_sum = is_sum
         self.groups.held_bytes_max = held_bytes_max
@@ -107,6 +112,7 @@ cdef class Reducer:
         self.stripped = 0 if orders_by_prefix else prefix
         self.check = check
         self.skip = skip
+        self.group_filter = group_filter
         self.page = bytearray(LENGTH_BYTES + NAME_BYTES_MAX) if page is None else page
         if self.page.shape[0] < LENGTH_BYTES + NAME_BYTES_MAX:
             raise IndexError(
@@ -128,7 +134,7 @@ cdef class Reducer:
     def run(self, int64_t groups_max):
         """Reduces up to ``groups_max`` groups, and returns False at the end of the input.
 
-        Exceptions from user functions propagate.
+        Exceptions from user functions propagate. The next call then continues with the next group.
         """
         cdef int64_t _group
         cdef int64_t total = 0
@@ -237,11 +243,12 @@ cdef class Reducer:
         return elements_of_group(result, self.current if self.reads_key else NO_KEY, "reduce", self.ctx)
 
     cdef bint skip_or_publish(self, const uint8_t *key, size_t size) except -1:
-        """Returns True if this key's group is in the skip list, and otherwise records it as the current group.
+        """Returns True if this key's group is to be skipped, and otherwise records it as the current group.
 
         The group's name is written to shared memory, where another process can read it if this one dies.
         """
         cdef uint8_t *out = &self.page[LENGTH_BYTES]
+        self.groups_read += 1
         if self.skip is not None or size > KEY_MAX:
             name = group_name((<const char *>key)[:size])
             if self.skip is not None and name in self.skip:
@@ -249,6 +256,9 @@ cdef class Reducer:
                 return True
             key = <const uint8_t *><const char *>name + TAG_BYTES
             size = len(name) - TAG_BYTES
+        if self.group_filter is not None and not admits(self.group_filter, self.groups_read - 1):
+            self.skipped += 1
+            return True
         memcpy(out, b"key", TAG_BYTES)
         _c.mr_bytes_copy(out + TAG_BYTES, key, size)
         self.publish_name_size(TAG_BYTES + size)

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
     from mrcore.engine.parts import Part
+    from mrcore.engine.skipped_rows import FailedRecords
     from mrcore.engine.spec import Target, TaskResult, TaskSpec
     from mrcore.executors.base import Executor, Step
     from mrcore.formats.discovery.inputs import Input
@@ -50,7 +51,7 @@ class TaskAllowance(NamedTuple):
     Attributes:
         memory: the memory budget of a task, in bytes.
         survives: whether map tasks must sync their output, because a run after a crash may need it.
-        skips: the number of malformed rows that a task may skip.
+        skips: the number of malformed rows that a task may skip, and of records on which its functions fail.
     """
 
     memory: int
@@ -110,6 +111,9 @@ class StageSteps:
         self.joins_here = False
         self._calls_user = graph.calls_user
         self._interim: list[bytes] = []  # outputs that only the next step reads
+        self._failed_counts: dict[tuple[int, int, int], int] = {}  # records that failed, by step, half and task
+        self._failed_total = 0
+        self._failed_example: FailedRecords | None = None
 
     def enter(self, executor: Executor) -> None:
         """Runs all later steps with this executor."""
@@ -186,6 +190,8 @@ class StageSteps:
         with self._unpacker(step) as unpacker:
             for half, result in self._execute(step, delivery.upload if delivery is not None and is_resumed else ""):
                 halves[half].append(result)
+                if result.failed is not None:
+                    self._check_failed((number, half, result.task), result.failed)
                 self.execution.written_bytes += result.bytes_out
                 self.execution.uploaded_bytes += result.uploaded or 0
                 if half == 0 and unpacker is not None:
@@ -377,16 +383,28 @@ class StageSteps:
         if step.reads_input and any(delivery.is_ordered for delivery in self.deliveries.values()):
             self.execution.check_inputs()
 
+    def _check_failed(self, task: tuple[int, int, int], failed: FailedRecords) -> None:
+        """Adds the records on which a task's functions failed, and raises an error once the job has too many."""
+        self._failed_total += failed.count - self._failed_counts.get(task, 0)  # a task may be recomputed
+        self._failed_counts[task] = failed.count
+        if self._failed_example is None or failed.text:
+            self._failed_example = failed
+        if self._failed_total > self.grant.skips:
+            raise self._failed_example.limit_error(self.grant.skips)
+
     def check_skipped(self, maps: Sequence[TaskResult]) -> None:
         """Raises BadRecordError if the tasks together have skipped more malformed rows than the job allows."""
         limit = self.options.retries.skip_bad
         skipped = sum(result.skipped for result in maps)
+        example = next((f"{result.failed.text}; " for result in maps if result.failed and result.failed.text), "")
         if skipped > limit:
-            raise BadRecordError(f"{skipped:,} malformed rows exceed the limit of {limit:,}: raise --skip-bad")
+            raise BadRecordError(f"{example}{skipped:,} malformed rows exceed the limit of {limit:,}: raise --skip-bad")
         rate = self.options.retries.skip_rate
         rows = skipped + sum(result.records_in for result in maps)
         if rate and skipped > rate.allowed_among(rows):
-            raise BadRecordError(f"{skipped:,} of {rows:,} rows are malformed, more than {rate}: raise --skip-bad")
+            raise BadRecordError(
+                f"{example}{skipped:,} of {rows:,} rows are malformed, more than {rate}: raise --skip-bad"
+            )
 
 
 def _uploading(step: Step, prefix: str) -> Step:

@@ -120,7 +120,8 @@ class OperatorTasks(StageTasks):
         stages = list(self.graph.stages)
         stages[self.index] = replace(self.stage, sources=tuple(self.sources))
         graph = replace(self.graph, stages=tuple(stages)) if self._changed_reads else self.graph
-        return [self._files.code_of(plan) for plan in task_plans(graph, self.index)]
+        codes = map(self._files.code_of, task_plans(graph, self.index))
+        return [replace(code, skips=self.steps.grant.skips) for code in codes]
 
     # ---- partitions
 

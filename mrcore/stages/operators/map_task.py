@@ -13,6 +13,7 @@ from __future__ import annotations
 import contextlib
 import copy
 import functools
+import heapq
 import os
 import sys
 from typing import cast
@@ -27,10 +28,18 @@ from mrcore.engine.operators.user_functions import MAP_PARTITIONS, PythonFunctio
 from mrcore.engine.parts import open_part
 from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.python.record_progress import RecordProgress, SteppedElementFeed, row_places
-from mrcore.engine.python.user_code import Enough, UserCode, UserErrors, exit_if_forked, raised_by_us, set_up
+from mrcore.engine.python.user_code import (
+    Enough,
+    UserCode,
+    UserErrors,
+    exit_if_forked,
+    is_record_failure,
+    raised_by_us,
+    set_up,
+)
 from mrcore.engine.record_page import RecordPage, offsets_of
 from mrcore.engine.scan.unpacking import feed_text, held_by_unpacking, sequential
-from mrcore.engine.skipped_rows import OFFSET, SkippedRow
+from mrcore.engine.skipped_rows import OFFSET, REPORT_BYTES, SkippedRow, failure_reason
 from mrcore.engine.spec import (
     NO_DOCUMENT,
     ElementSource,
@@ -100,6 +109,7 @@ class MapTask:
         self.ctx = Context.of_task(spec, env, "map")
         self.page = env.page or RecordPage.private()
         self.skipped = 0
+        self._listed_bytes = 0  # the size of the failed records in the report of skipped rows
         self.pruned = 0
         self.rows: RowTaker | None = None  # runs the operators natively, in place of the Python functions
         self.output: PythonOutput | None = None  # set only if the output is a data frame's table with nested columns
@@ -156,17 +166,52 @@ class MapTask:
         """Returns a context manager that attributes an error in a user function to the current record."""
         return UserCode(self.where, self.spec.memory, self.page.read, self.position)
 
+    def begin_input(self, number: int, path: bytes, feed: Feed) -> None:
+        """Tells the page and the feed that the next records come from the task's input ``number``."""
+        self.page.open(path)
+        feed.skip = offsets_of(path, self.env.skip)
+        if (task_pass := self.env.current_pass) is None:
+            return
+        page = self.page
+        progress = self.env.progress
+
+        def on_failure(error: BaseException) -> bool:
+            if not is_record_failure(error):
+                return False
+            # A scan for map_partitions() is ahead of the functions. This lets them catch up, or end without the record.
+            offset = page.cell[0]
+            progress(0)
+            page.cell[0] = offset
+            return task_pass.handle(error, page)
+
+        feed.record_filter = task_pass.open(number, on_failure)
+
+    def check_clean(self) -> None:
+        """Ends a pass in which records have failed; see :mod:`mrcore.engine.task_pass`."""
+        if self.env.current_pass is not None:
+            self.env.current_pass.check_clean()
+
     def note_failed(self, path: bytes, feed: Feed, skipped_before: int) -> None:
-        """Logs the records of a file that were skipped because user functions had failed on them.
+        """Logs the records of a file that were skipped because user functions had failed on them. Batches are not.
 
         Args:
             skipped_before: the feed's count of skipped records before this span.
         """
-        if feed.skip and feed.skipped - skipped_before == len(feed.skip):
-            is_message = any(span.messages is not None for span in self.spec.spans[:1])
-            for offset in sorted(feed.skip):
-                byte, unit = (-1, OFFSET) if is_message else (offset, "row")
-                self.env.left_out.add(SkippedRow(path, offset, byte, -1, unit, "", "a function failed on it", b""))
+        task_pass = self.env.current_pass
+        crashed = [(offset, "") for offset in sorted(feed.skip or ())]
+        count = len(crashed) + (0 if task_pass is None else sum(1 for _ in task_pass.omitted()))
+        if feed.skipped - skipped_before != count:
+            return
+        if task_pass is not None and count:
+            task_pass.has_reported = True
+        is_message = any(span.messages is not None for span in self.spec.spans[:1])
+        for offset, exception in heapq.merge(crashed, () if task_pass is None else task_pass.omitted()):
+            if self._listed_bytes > REPORT_BYTES:
+                break
+            byte, unit = (-1, OFFSET) if is_message else (offset, "row")
+            row = SkippedRow(path, offset, byte, -1, unit, "", failure_reason(exception), b"")
+            self.env.left_out.add(row)
+            self._listed_bytes += row.size
 
 
 def run_operator_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -254,6 +299,7 @@ def _run_part(task: MapTask, target: PartWrite, batches: Iterable[Columns] | Non
         records_in = 0
         with contextlib.suppress(Enough):
             bytes_in, records_in = _run_source(task, sink) if batches is None else _run_batches(task, batches, sink)
+        task.check_clean()  # the task may have ended at its limit
         output.finish()
     return TaskResult(
         spec.task,
@@ -304,11 +350,11 @@ def _run_pairs(task: MapTask, target: ShuffleWrite) -> TaskResult:
     ) as run:
         keys = KeyCodec("", task.plan.reducer.order.descending)
         collector = Collector(store, task.program, task.ctx, run, task.where, keys=keys)
-        bytes_in, records_in = _run_source(task, collector.sink)
-        with UserCode(task.where, spec.memory):
-            collector.finish()
-    pairs = collector.writer.pairs
-    collector.close()
+        with contextlib.closing(collector):
+            bytes_in, records_in = _run_source(task, collector.sink)
+            with UserCode(task.where, spec.memory):
+                collector.finish()
+            pairs = collector.writer.pairs
     env.give(store)
     return TaskResult(
         spec.task,
@@ -417,7 +463,9 @@ def _run_source(task: MapTask, sink: Sink) -> tuple[int, int]:
     ctx = task.ctx
     if isinstance(source, RowSource) and (feed := _native_feed(task, source, sink)) is not None:
         with contextlib.closing(task.page):
-            return _run_rows(task, source, feed)
+            counts = _run_rows(task, source, feed)
+        task.check_clean()
+        return counts
     program = task.program
     with UserCode(task.where):
         set_up(program.setup, ctx)
@@ -427,6 +475,7 @@ def _run_source(task: MapTask, sink: Sink) -> tuple[int, int]:
         if any(kind == MAP_PARTITIONS for kind, _ in program.steps):
             return _run_partition(task, teardown_index, sink)
         counts = _scan(task, program, sink)
+    task.check_clean()
     if program.teardown is not None:
         with UserCode(task.where, task.spec.memory):
             last_elements = program.teardown(ctx)
@@ -478,8 +527,23 @@ def _run_partition(task: MapTask, teardown_index: int, sink: Sink) -> tuple[int,
     task.env = copy.copy(task.env)
     task.env.progress = scan.pause
     task.progress = RecordProgress(task.env, task.spec, has_batches=False)
+    task_pass = task.env.current_pass
+
+    def on_failure(error: BaseException) -> bool:
+        assert task_pass is not None
+        return task_pass.handle(error, task.page, (scan.elements.offset, scan.elements.previous_offset))
+
     with contextlib.closing(scan), task.guard():
-        run_partition(scan.elements, steps[native_count:], sink, task.ctx, task.page.cell)
+        run_partition(
+            scan.elements,
+            steps[native_count:],
+            sink,
+            task.ctx,
+            task.page.cell,
+            on_failure=None if task_pass is None else on_failure,
+            on_end=None if task_pass is None else task_pass.check_clean,
+        )
+    task.check_clean()  # a function may not have read its partition to the end
     return scan.read
 
 
@@ -533,11 +597,10 @@ def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches |
 
         reader.pass_arrays = functools.partial(pass_arrays, task.plan.writing, task.output)
     try:
-        for span in map(task.env.located, source.spans):
+        for number, span in enumerate(map(task.env.located, source.spans)):
             is_intermediate = span.document == NO_DOCUMENT
             task.open(span, lambda: feed.offset)
-            task.page.open(span.path)
-            feed.skip = offsets_of(span.path, task.env.skip)
+            task.begin_input(number, span.path, feed)
             skipped_before = feed.skipped
             with task.progress.reading(span, on_read), sequential(span, source, task.env, task.progress.resize) as text:
                 # Native steps are fast enough that the reader's byte count suffices as progress.
@@ -610,8 +673,9 @@ def _run_text(task: MapTask, program: Program, source: TextSource, output: Sink)
     keys = SteppedKeyFeed(source.keys, sink, task.progress, is_whole=task.plan.has_batches)
     bytes_in = 0
     try:
-        for span in map(task.env.located, source.spans):
+        for number, span in enumerate(map(task.env.located, source.spans)):
             sink.open(span.path)
+            task.begin_input(number, span.path, feed)
             bytes_in += _run_span(task, feed, keys, span, source)
     finally:
         task.skipped = feed.skipped + keys.skipped
@@ -655,8 +719,6 @@ def _mapper_feed(task: MapTask, source: TextSource, chain: Chain) -> MapperFeed 
 def _run_span(task: MapTask, feed: TextFeed, keys: KeyFeed, span: Span, source: TextSource) -> int:
     """Feeds the text of one span through the task's functions, and returns the bytes read."""
     task.open(span, lambda: feed.offset)
-    task.page.open(span.path)
-    feed.skip = offsets_of(span.path, task.env.skip)
     skipped_before = feed.skipped
     # Text counts as progress when it is read, but rows only after they are processed.
     on_read = task.progress.on_read_ahead if source.rows is None else task.progress.on_processed
@@ -672,7 +734,7 @@ def _run_span(task: MapTask, feed: TextFeed, keys: KeyFeed, span: Span, source: 
             )
             bad_record.record = task.page.read()
             raise bad_record from error
-    if feed.skip and span.document != NO_DOCUMENT:
+    if feed.skipped > skipped_before and span.document != NO_DOCUMENT:
         if source.rows is None:
             task.env.left_out.begin(span.path, goes_on=False)
         task.note_failed(span.path, feed, skipped_before)
@@ -688,10 +750,8 @@ def _run_elements(task: MapTask, chain: Chain) -> tuple[int, int]:
     is_intermediate = task.spec.source.segments[0].first < 0
     task.ctx.open(None, lambda: first_offset + feed.offset, is_left=is_intermediate)
     try:
-        for source in task.spec.source.segments:
-            path = task.env.file(source.name)
-            task.page.open(path)
-            feed.skip = offsets_of(path, task.env.skip)
+        for number, source in enumerate(task.spec.source.segments):
+            task.begin_input(number, task.env.file(source.name), feed)
             with RunReader(task.env.run_file(source.name, source.partition)) as reader:
                 for segment in reader.segments(source.partition):
                     for block in reader.blocks(segment):

@@ -37,13 +37,14 @@ from mrcore.kernels.python.user_folds import BinaryFolder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.operators.program import Program
     from mrcore.engine.python.program_input import ProgramInput
     from mrcore.engine.spec import TaskSpec
     from mrcore.engine.task_plan import TaskPlan
+    from mrcore.kernels.python.record_filter import RecordFilter
 
 GROUPS_PER_CALL = 1000  # groups that are reduced between two reports of progress
 
@@ -145,7 +146,10 @@ def _reduce(
     calls = Calls(len(program.after) + 1) if _passes_groups(plan) else None  # one more step for teardown
     chain = Chain(() if is_pulled else program.after, output.sink, ctx, calls)
     page = env.page or RecordPage.private()
-    reducer = _reducer(spec, program, grouping, ctx, env, records, chain, output, page, calls)
+    task_pass = env.current_pass
+    group_filter = None if task_pass is None else task_pass.open(0, functools.partial(task_pass.handle, page=page))
+    reducer = _reducer(spec, program, grouping, ctx, env, records, chain, output, page, calls, group_filter)
+    check_clean: Callable[[], None] = (lambda: None) if task_pass is None else task_pass.check_clean
     # A user function after the shuffle may still read ``ctx.input``, so mark the input as intermediate data.
     if any(operator.calls_user for operator in plan.after):
         ctx.open(None, lambda: 0, is_left=True)
@@ -162,17 +166,50 @@ def _reduce(
             from mrcore.engine.python.partition_steps import run_partition, teardown_step
 
             steps = program.after if teardown is None else (teardown_step(teardown, ctx), *program.after)
-            elements = reducer.elements(GROUPS_PER_CALL, lambda: env.progress(0))
-            run_partition(elements, steps, output.sink, ctx, page.cell, calls)
+            elements = functools.partial(reducer.elements, GROUPS_PER_CALL, lambda: env.progress(0))
+            if group_filter is None:
+                run_partition(elements(), steps, output.sink, ctx, page.cell, calls)
+            else:
+                on_failure = group_filter.on_failure
+                source = _resumed_after_failures(elements, on_failure)
+                run_partition(
+                    source, steps, output.sink, ctx, page.cell, calls, on_failure=on_failure, on_end=check_clean
+                )
         else:
-            while reducer.run(GROUPS_PER_CALL):
+            while _run_groups(reducer, group_filter):
                 env.progress(0)
+            check_clean()
             if teardown is not None and (last_elements := teardown(ctx)) is not None:
                 chain.push_all(last_elements, "teardown")
         for row in folder_rows:
             if row.folder:
                 output.end_folder(row.folder)
+    check_clean()  # the task may have ended before its last group
     return reducer.skipped
+
+
+def _run_groups(reducer: Reducer, group_filter: RecordFilter | None) -> bool:
+    """Reduces the next groups, up to one whose failure the filter accepts. Returns False at the end of the input."""
+    try:
+        return reducer.run(GROUPS_PER_CALL)
+    except BaseException as error:
+        if group_filter is None or not group_filter.on_failure(error):
+            raise
+    return True
+
+
+def _resumed_after_failures(
+    elements: Callable[[], Iterator[Any]], on_failure: Callable[[BaseException], bool]
+) -> Iterator[Any]:
+    """Yields from ``elements()``, which is called again for the remaining groups after each accepted failure."""
+    while True:
+        try:
+            yield from elements()
+        except BaseException as error:
+            if isinstance(error, GeneratorExit) or not on_failure(error):
+                raise
+        else:
+            return
 
 
 def _passes_groups(plan: TaskPlan) -> bool:
@@ -208,6 +245,7 @@ def _reducer(
     output: PythonOutput,
     page: RecordPage,
     calls: Calls | None,
+    group_filter: RecordFilter | None,
 ) -> Reducer:
     """Returns the reducer, which groups the records and passes the groups to the chain."""
     shuffle = program.shuffle if isinstance(program.shuffle, Shuffle) else Shuffle()
@@ -253,4 +291,5 @@ def _reducer(
         held_bytes_max=0 if calls is None or fields else records.group_bytes_max,
         on_second_loop=report_second_loop,
         skip=frozenset(name for name, partition in env.skip if partition == spec.task) or None,
+        group_filter=group_filter,
     )
