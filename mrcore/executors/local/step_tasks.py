@@ -9,11 +9,12 @@ from typing import Any
 import msgspec
 
 from mrcore.base.ids import AttemptId, FailureClass, task_name
-from mrcore.engine.spec import TaskResult, encode_spec
+from mrcore.engine.spec import RowSource, TaskResult, encode_spec
 from mrcore.errors import UserCodeError, WorkerLostError, shown
 from mrcore.executors.base import NOBODY, error_of
 from mrcore.executors.job_events import Consumed
 from mrcore.formats.discovery.message_ranges import unit_of
+from mrcore.formats.row_form import Columnar
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -274,6 +275,8 @@ class StepTasks:
         records = [record for other, record in self.records.items() if other[:3] == attempt[:3]]
         if record := self.records.get(attempt) or (records and records[-1]):
             position = f", {unit_of(record[0])} {record[1]}" if spans else ""  # without spans, the record is a key
+            if spec is not None and isinstance(spec.source, RowSource) and isinstance(spec.source.form, Columnar):
+                position = f", row {record[1] + 1}"
             location = shown(record[0]) + position
             return f"{kind} task {task} ({location})"
         if not spans:
