@@ -7,7 +7,7 @@ passes, and :mod:`mrcore.kernels.corpus` has their native code. Start with ``ste
 - Planning: ``steps``, ``sources``, ``planning``, ``checks``, ``job``, ``corpus_files``, ``digests``.
 - Running a pass: ``task``, ``scan``, ``filters``, ``fields``, ``values``, ``added_columns``.
 - Individual steps: ``quality_rules``, ``blocklist``, ``masking``, ``classifier``, ``scoring``, ``rewriting``,
-  ``user_models``, ``mixing``, ``stats``.
+  ``user_models``, ``model_calls``, ``mixing``, ``stats``.
 - File formats: ``lines``, ``tables``, ``native_batches``, ``warc``.
 - Output: ``output``, ``intermediate``, ``names``, ``pieces``, ``joining``, ``partitioning``, ``dataset_config``.
 - Reports: ``report``, ``attribution``, ``page``.

@@ -12,14 +12,15 @@ from typing import Any
 
 import msgspec
 
+from mrcore.corpus.model_calls import BadResult, Document, Failure, ModelCalls
 from mrcore.corpus.steps import Rewrite, field_of, name_of
 from mrcore.corpus.task import OWN
-from mrcore.corpus.user_models import UserModel, argument_digests, load_model, reserved_bytes
+from mrcore.corpus.user_models import UserModel, argument_digests, reserved_bytes
 from mrcore.corpus.values import utf8_of, value_of
-from mrcore.engine.python.user_code import UserCode, shown_value
-from mrcore.errors import UsageError, UserCodeError, shown
+from mrcore.engine.python.user_code import shown_value
+from mrcore.errors import UsageError, shown
 from mrcore.formats.row_form import TextLines
-from mrcore.kernels.corpus.documents import Arena, send
+from mrcore.kernels.corpus.documents import SKIPPED, Arena, send
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -63,46 +64,92 @@ def rewrite_step(
 def rewrite_documents(scan: Scan) -> None:
     """Runs a task of the pass that calls the user's ``rewrite()`` function."""
     step: Rewrite = scan.task.step
-    _, function = load_model(scan.task, step.memory)
+    is_line = isinstance(scan.source.form, TextLines)
+
+    def new_text_of(function: Callable[..., Any], arguments: tuple[Any, ...]) -> str | None:
+        return _checked(step, function(*arguments), is_line=is_line)
+
+    model = ModelCalls(scan, new_text_of)
     for _ in scan.batches():
-        _rewrite_batch(scan, step, function)
+        _rewrite_batch(scan, step, model)
 
 
-def _rewrite_batch(scan: Scan, step: Rewrite, function: Callable[..., Any]) -> None:
+def _rewrite_batch(scan: Scan, step: Rewrite, model: ModelCalls[str | None]) -> None:
     """Calls the user function on each kept text of the batch, and sends changes and removals to later passes."""
     writer = scan.task.writer
     positions = scan.batch.positions
+    places = scan.batch.places
     texts = scan.batch.strings()
     columns = list(map(scan.column, step.passed_columns))
+    ids = scan.column("id") if scan.task.job.extracted else None
     is_line = isinstance(scan.source.form, TextLines)
+    needs_records = ids is not None or bool(model.crashed)
+    cell = model.page.cell
     index = 0
-    with UserCode(lambda: _place(scan, index)):
-        for index, text in enumerate(texts):
-            if index % _PROGRESS_DOCUMENTS == 0:
-                scan.task.env.progress(0)
-            if text is None:  # an earlier step has removed the document
-                continue
-            new_text = function(text, *[value_of(column[index]) for column in columns]) if columns else function(text)
-            if new_text is None:
-                send(writer, OWN, positions[index], _REMOVED)
-            elif not isinstance(new_text, str):
-                raise _bad_result_error(
-                    scan, index, new_text, "return the new text as a str, or None to remove the document"
-                )
-            elif is_line and "\n" in new_text:
-                remedy = "each line of a text file is a document, so replace the line feeds, or use read_documents()"
-                raise _bad_result_error(scan, index, new_text, remedy)
-            elif new_text != text:
+
+    def document_at(index: int, text: str) -> Document:
+        return Document(positions[index], places[index], b"" if ids is None else ids[index], text)
+
+    def arguments_at(index: int, text: str) -> tuple[Any, ...]:
+        return (text, *[value_of(column[index]) for column in columns])
+
+    def skip(index: int, text: str, failure: Failure) -> None:
+        model.skip(document_at(index, text), failure)
+        scan.batch.reasons[index] = SKIPPED  # later passes get this from the log of removals
+
+    with model.guard(lambda: _place(scan, index)):
+        model.page.open(scan.span.path)
+        for start in range(0, len(texts), _PROGRESS_DOCUMENTS):
+            scan.task.env.progress(0)
+            for index, text in enumerate(texts[start : start + _PROGRESS_DOCUMENTS], start):
+                if text is None:  # an earlier step has removed the document
+                    continue
+                if not needs_records:
+                    cell[0] = places[index]
+                elif not model.begin(document_at(index, text)):
+                    skip(index, text, Failure())
+                    continue
+                # This is model.call() inlined, since that call would slow a cheap function on short texts.
                 try:
-                    encoded = new_text.encode()
-                except UnicodeEncodeError:  # a lone surrogate
-                    encoded = utf8_of(new_text)
-                send(writer, OWN, positions[index], encoded)
+                    new_text = model.function(*arguments_at(index, text)) if columns else model.function(text)
+                    if type(new_text) is not str or (is_line and "\n" in new_text):
+                        _checked(step, new_text, is_line=is_line)
+                except BaseException as error:
+                    failure = model.failure_of(error)
+                else:
+                    if model.good_argument is None:
+                        model.good_argument = arguments_at(index, text)
+                    if new_text != text:
+                        send(writer, OWN, positions[index], _encoded(new_text))
+                    continue
+                new_text = model.call_again(arguments_at(index, text), failure)
+                if isinstance(new_text, Failure):
+                    skip(index, text, new_text)
+                elif new_text != text:
+                    send(writer, OWN, positions[index], _encoded(new_text))
 
 
-def _bad_result_error(scan: Scan, index: int, returned: object, remedy: str) -> UserCodeError:
-    problem = f"{scan.task.step.function} returned {shown_value(returned)[:80]}"
-    return UserCodeError(f"{problem}: {_place(scan, index)}: {remedy}")
+def _encoded(new_text: str | None) -> bytes:
+    """Returns what later passes receive for a result of the user's function."""
+    if new_text is None:
+        return _REMOVED
+    try:
+        return new_text.encode()
+    except UnicodeEncodeError:  # a lone surrogate
+        return utf8_of(new_text)
+
+
+def _checked(step: Rewrite, new_text: object, *, is_line: bool) -> str | None:
+    """Returns a result of the user's function, or raises ``BadResult``."""
+    if new_text is None:
+        return None
+    if not isinstance(new_text, str):
+        remedy = "return the new text as a str, or None to remove the document"
+    elif is_line and "\n" in new_text:
+        remedy = "each line of a text file is a document, so replace the line feeds, or use read_documents()"
+    else:
+        return new_text
+    raise BadResult(f"{step.function} returned {shown_value(new_text)[:80]}", remedy)
 
 
 def _place(scan: Scan, index: int) -> str:
@@ -139,13 +186,14 @@ class NewTexts:
         old_offsets = batch.offsets
         offsets = array.array("q", [0])
         size = 0
+        edits = batch.edits
         for index, position in enumerate(positions):
             if next_position != position:
                 size = self._append(size, old_texts[old_offsets[index] : old_offsets[index + 1]])
             elif piece == _REMOVED:
                 batch.reasons[index] = self._reason
             else:
-                batch.edits.setdefault(index, []).append(self._reason)
+                edits.setdefault(index, []).append(self._reason)
             while next_position == position:
                 size = self._append(size, piece)
                 next_position, piece = next(self._pieces, _NO_PIECE)

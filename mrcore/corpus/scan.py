@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 from xxhash import xxh3_64_intdigest
 
+from mrcore.base.skip_limit import SKIPS_MAX
 from mrcore.corpus.fields import joined_text, parts_of, single_text
 from mrcore.corpus.filters import filter_of, model_columns_read_by
 from mrcore.corpus.job import EXTRACTION_BYTES, TASK_MEMORY_MIN
@@ -37,7 +38,7 @@ from mrcore.corpus.steps import (
 from mrcore.corpus.task import FIRST, LOG, OWN, SUMMARY
 from mrcore.corpus.values import canonical, partition_value_json, rank_of, utf8_of, value_of
 from mrcore.engine.scan.unpacking import held_by_unpacking, plain, sequential
-from mrcore.engine.skipped_rows import TEXT_BYTES, SkippedRow
+from mrcore.engine.skipped_rows import TEXT_BYTES, SkippedRow, failure_reason
 from mrcore.engine.spec import RowSource, ShuffleWrite
 from mrcore.errors import BadRecordError, InputError, UsageError, shown
 from mrcore.formats.codecs.compression import MEMORY
@@ -54,6 +55,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from mrcore.corpus.attribution import Attributor
+    from mrcore.corpus.model_calls import Document
     from mrcore.corpus.task import Task, Totals
     from mrcore.engine.spec import Span
 
@@ -210,11 +212,11 @@ class Scan:
             self._open(planned, stack)
             span = self.span
             self._start = self.batch.position
-            log.begin(span.path, goes_on=span.start > 0)
+            log.begin(self.file_name, goes_on=span.start > 0)
             yield self._filtered(filters)
             counts.append(self.batch.position - self._start)
             if span.cut and self._is_first:
-                if self._skipped >= self.source.skips:
+                if not self.may_skip:
                     raise InputError(span.cut)
                 self._skipped = self._skipped + 1
                 self._documents = self._documents + 1
@@ -367,7 +369,7 @@ class Scan:
         problem, remedy = FAULTS[fault] if isinstance(fault, int) else fault
         (position, offset, line) = self.batch.record(index)
         log = self.task.env.left_out
-        if self._skipped >= self.source.skips:
+        if not self.may_skip:
             is_misnamed = fault == NO_TEXT and column not in (available_fields := self.reader.keys(index))
             remedy = missing_field_hint(column, available_fields, self._option) if is_misnamed else f": {remedy}"
             place = self.reader.place(index) + (f", column {shown(column)}" if column else "")
@@ -380,12 +382,45 @@ class Scan:
             byte = offset if line else -1
             rows_before = position - self._start
             text = line[:TEXT_BYTES].rstrip(b"\r\n")
-            log.add(SkippedRow(self.span.path, offset, byte, rows_before, self.reader.unit, column, problem, text))
+            log.add(SkippedRow(self.file_name, offset, byte, rows_before, self.reader.unit, column, problem, text))
+
+    @property
+    def file_name(self) -> bytes:
+        """The name of the current file for the user. For extracted documents, it is that of the original file."""
+        if self._job.extracted and not self._job.extracts and not self._is_reference:
+            return self.span.path.split(b"/", 2)[-1]  # after the intermediate directory and the file's number
+        return self.span.path
+
+    @property
+    def may_skip(self) -> bool:
+        """Whether the task's limit allows one more record to be skipped."""
+        return self._skipped < self.source.skips
+
+    def skip_failed(self, document: Document, exception: str) -> None:
+        """Counts and logs a document of the current span on which a user function raised ``exception``, or crashed."""
+        self._skipped += 1
+        log = self.task.env.left_out
+        if log.is_full:
+            return
+        reason = failure_reason(exception)
+        before = document.position - self._start
+        if not self._job.extracted:
+            byte = document.place if self.reader.unit == "line" else -1
+            text = utf8_of(document.text[:TEXT_BYTES])[:TEXT_BYTES]
+            log.add(SkippedRow(self.file_name, document.place, byte, before, self.reader.unit, "", reason, text))
+            return
+        # The sort key must differ from those of skip_input(), which the extraction has listed under the same name.
+        at = SKIPS_MAX + 1 + document.place
+        path = self.file_name
+        if self._job.extracted == "files":  # the ID is the name of the document's own file
+            path = utf8_of(value_of(document.id))
+            before = -1
+        log.add(SkippedRow(path, at, -1, before, "row", "", reason, (b'{"id":%b}' % document.id)[:TEXT_BYTES]))
 
     def skip_input(self, path: bytes, offset: int, fault: tuple[str, str]) -> None:
         """Skips and logs an unreadable part of a file, or raises ``BadRecordError`` if nothing more may be skipped."""
         problem, remedy = fault
-        if self._skipped >= self.source.skips:
+        if not self.may_skip:
             raise BadRecordError(f"{problem}: {show_input(path)}, byte {offset}: {remedy}; {_OR_SKIP}")
         self._skipped += 1
         self._documents += 1

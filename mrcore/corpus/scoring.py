@@ -7,6 +7,7 @@ the task with the same number in later passes.
 
 from __future__ import annotations
 
+import itertools
 import math
 import re
 import types
@@ -15,13 +16,15 @@ from typing import Any
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.corpus.added_columns import add_column, check_new
+from mrcore.corpus.model_calls import BadResult, Document, Failure, ModelCalls
 from mrcore.corpus.steps import Score, field_of, limit_of, name_of
 from mrcore.corpus.task import OWN
-from mrcore.corpus.user_models import UserModel, argument_digests, load_model, reserved_bytes
-from mrcore.engine.python.user_code import UserCode, shown_value
-from mrcore.errors import UsageError, UserCodeError, shown
-from mrcore.kernels.corpus.documents import send
+from mrcore.corpus.user_models import UserModel, argument_digests, reserved_bytes
+from mrcore.engine.python.user_code import shown_value
+from mrcore.errors import UsageError, UserCodeError
+from mrcore.kernels.corpus.documents import SKIPPED, send
 from mrcore.plan.options import check_number
 
 TYPE_CHECKING = False
@@ -30,12 +33,19 @@ if TYPE_CHECKING:
 
     from mrcore.corpus.scan import Scan
 
+    Scored = tuple[list[bytes], dict[str, str]]  # the scores as JSON, and the type of each key in them
+
 DEFAULT_COLUMN = "score"
 LIMITED_KEY = "score"  # the key in a result dict to which min and max apply
 BATCH_MAX = 1 << 20
 MEMBERS_MAX = 4096  # distinct keys in a model's dicts; in tables, they become the fields of a struct
 _NUMBER = ""  # the pseudo-key that records that the model returned a plain number
 _FLOATS = re.compile(r"[\w.]*([Ll]ist|Sequence|Iterable|Iterator)\[(float( \| None)?|[\w.]*Optional\[float\])\]")
+_SKIPPED_SCORE = b"\xff"  # sent instead of JSON; the document's removal is known too late for the pass's log
+# What the record page shows before the place of a batch's first document.
+_BATCH = b"the batch of texts from "
+_REST_OF_BATCH = b"the remaining texts from "
+_NUMBERS = (int, float)  # `int | float` would build a union for each score
 _TYPES = {bool: "bool", int: "float", float: "float", str: "string"}
 
 
@@ -96,10 +106,14 @@ def with_members(step: Score, members_by_task: Iterable[Iterable[tuple[str, str]
     kinds: dict[str, str] = {}
     for members in members_by_task:
         for name, kind in members:
-            kinds[name] = kind if kinds.get(name, kind) == kind else "json"
+            _add_type(kinds, name, kind)
     _check_members(step, kinds)
     has_dicts = bool(kinds) and _NUMBER not in kinds
     return msgspec.structs.replace(step, members=tuple(sorted(kinds.items())) if has_dicts else None)
+
+
+def _add_type(types: dict[str, str], name: str, kind: str) -> None:
+    types[name] = kind if types.get(name, kind) == kind else "json"
 
 
 def _check_members(step: Score, kinds: Mapping[str, str]) -> None:
@@ -117,17 +131,27 @@ def score_documents(scan: Scan) -> None:
     _Scorer(scan, scan.task.step).run()
 
 
+class _Pending(NamedTuple):
+    """The documents that wait for the model, with one list for each field of :class:`Document`."""
+
+    positions: list[int]
+    places: list[int]
+    ids: list[bytes]
+    texts: list[str]
+
+    def at(self, index: int) -> Document:
+        return Document(self.positions[index], self.places[index], self.ids[index], self.texts[index])
+
+
 class _Scorer:
     """Collects a scan's texts into batches, calls the model, and sends the scores to later passes."""
 
     def __init__(self, scan: Scan, step: Score) -> None:
         self._scan = scan
         self._step = step
-        self._texts: list[str] = []  # the pending batch for the model
-        self._positions: list[int] = []
-        self._first_place = ""
+        self._pending = _Pending([], [], [], [])
         self._types: dict[str, str] = {}
-        self._name, self._call = load_model(scan.task, step.memory)
+        self._model = ModelCalls(scan, self._scores_of)
 
     def run(self) -> None:
         """Scores all documents that earlier steps have kept."""
@@ -145,50 +169,92 @@ class _Scorer:
 
     def _add_batch(self) -> None:
         """Queues the kept texts of the scan's batch, and calls the model whenever ``batch_size`` texts are queued."""
-        scan = self._scan
-        unit = "byte" if scan.reader.unit == "line" else "row"
-        for position, place, text in zip(scan.batch.positions, scan.batch.places, scan.batch.strings(), strict=True):
-            if text is None:
-                continue
-            if not self._texts:
-                self._first_place = f"{shown(scan.span.path)}, {unit} {place + (unit == 'row')}"
-            self._texts.append(text)
-            self._positions.append(position)
-            if len(self._texts) == self._step.batch_size:
-                self._flush()
+        batch = self._scan.batch
+        texts = batch.strings()
+        ids = self._scan.column("id") if self._scan.task.job.extracted else [b""] * len(texts)
+        is_kept = [text is not None for text in texts]
+        self._pending.positions.extend(itertools.compress(batch.positions, is_kept))
+        self._pending.places.extend(itertools.compress(batch.places, is_kept))
+        self._pending.ids.extend(itertools.compress(ids, is_kept))
+        self._pending.texts.extend([text for text in texts if text is not None])
+        self._flush(is_final=False)
 
-    def _describe_batch(self) -> str:
-        return f"the batch of {len(self._positions):,} texts from {self._first_place}"
-
-    def _flush(self) -> None:
-        """Calls the model on the pending texts, validates the result, and sends the scores."""
-        if not self._texts:
-            return
-        with UserCode(self._describe_batch):
-            returned = _plain(self._call(self._texts))
-            is_sequence = hasattr(returned, "__iter__") and not isinstance(returned, str | bytes | Mapping)
-            scores = list(map(_plain, returned)) if is_sequence else None
-        remedy = "the model must take a list of texts, and return a list with a number or a dict for each text"
-        if scores is None:
-            raise UserCodeError(
-                f"{self._name} returned {shown_value(returned)[:60]}: {self._describe_batch()}: {remedy}"
-            )
-        if len(scores) != len(self._positions):
-            raise UserCodeError(f"{self._name} returned {len(scores):,} scores: {self._describe_batch()}: {remedy}")
+    def _flush(self, *, is_final: bool = True) -> None:
+        """Scores the pending documents in batches, and sends the scores. Unless ``is_final``, only in full batches."""
         task = self._scan.task
-        for position, score in zip(self._positions, scores, strict=True):
-            send(task.writer, OWN, position, self._encoded(score))
-        self._texts = []  # not cleared, because the model may keep the list
-        self._positions = []
-        _check_members(self._step, self._types)
-        task.env.progress(0)
+        writer = task.writer
+        pending = self._pending
+        batch_size = self._step.batch_size
+        stop = len(pending.texts) if is_final else len(pending.texts) // batch_size * batch_size
+        indexes = range(0)
+        with self._model.guard(lambda: self._describe_batch(indexes)):
+            for start in range(0, stop, batch_size):
+                indexes = range(start, min(start + batch_size, stop))
+                scores, types = self._score(indexes)
+                for position, score in zip(pending.positions[start : indexes.stop], scores, strict=True):
+                    send(writer, OWN, position, score)
+                for name, kind in types.items():
+                    _add_type(self._types, name, kind)
+                _check_members(self._step, self._types)
+                task.env.progress(0)
+        for values in pending:
+            del values[:stop]
 
-    def _encoded(self, score: Any) -> bytes:
-        """Validates a score, records its type, and returns it as JSON."""
-        if isinstance(score, int | float):
+    def _describe_batch(self, indexes: range) -> str:
+        return f"the batch of {len(indexes):,} texts from {self._model.place_of(self._pending.at(indexes[0]))}"
+
+    def _score(self, indexes: range) -> Scored:
+        """Scores a batch of the pending documents. If that fails, skips the documents that also fail alone.
+
+        The other scores then come from one call with all other documents, so a transient failure does not change them.
+        """
+        texts = self._pending.texts
+        if len(indexes) > 1:
+            scored = self._call(indexes[0], texts[indexes.start : indexes.stop], _BATCH, is_repeated=False)
+            if not isinstance(scored, Failure):
+                return scored
+        failures: dict[int, Failure] = {}
+        for index in indexes:
+            if isinstance(scored := self._call(index, [texts[index]]), Failure):
+                failures[index] = scored
+            elif len(indexes) == 1:
+                return scored
+            self._scan.task.env.progress(0)
+        good = [index for index in indexes if index not in failures]
+        scored = self._call(good[0], [texts[index] for index in good], _REST_OF_BATCH) if good else ([], {})
+        if isinstance(scored, Failure):
+            failures = {index: failures.get(index, scored) for index in indexes}
+            scored = ([], {})
+        scores, types = scored
+        for index, failure in failures.items():
+            self._model.skip(self._pending.at(index), failure)
+            scores.insert(index - indexes.start, _SKIPPED_SCORE)
+        return scores, types
+
+    def _call(self, first: int, texts: list[str], prefix: bytes = b"", *, is_repeated: bool = True) -> Scored | Failure:
+        """Calls the model on texts that begin with pending document ``first``, unless that has crashed twice."""
+        if not self._model.begin(self._pending.at(first), prefix):
+            return Failure()
+        return self._model.call(texts, is_repeated=is_repeated)
+
+    def _scores_of(self, function: Callable[..., Any], texts: list[str]) -> Scored:
+        """Calls the user's model, and validates its result."""
+        returned = _plain(function(texts[:]))  # the model may change its list
+        remedy = "the model must take a list of texts, and return a list with a number or a dict for each text"
+        if not hasattr(returned, "__iter__") or isinstance(returned, str | bytes | Mapping):
+            raise BadResult(f"{self._model.name} returned {shown_value(returned)[:60]}", remedy)
+        scores = list(map(_plain, returned))
+        if len(scores) != len(texts):
+            raise BadResult(f"{self._model.name} returned {len(scores):,} scores", remedy)
+        types: dict[str, str] = {}
+        return [self._encoded(score, types) for score in scores], types
+
+    def _encoded(self, score: Any, types: dict[str, str]) -> bytes:
+        """Validates a score, adds its type to ``types``, and returns it as JSON."""
+        if isinstance(score, _NUMBERS):
             if isinstance(score, float) and not math.isfinite(score):
                 raise self._bad_score_error(score, "return a finite number, or None for a text without a score")
-            self._types[_NUMBER] = "float"
+            types[_NUMBER] = "float"
             return msgspec.json.encode(float(score) if self._step.returns_floats else score)
         if score is None:
             return b"null"
@@ -208,17 +274,14 @@ class _Scorer:
             if not isinstance(key, str) or not key:
                 raise self._bad_score_error(score, "its keys must be non-empty strings")
             if value is not None:
-                kind = _type_of(value)
-                self._types[key] = kind if self._types.get(key, kind) == kind else "json"
+                _add_type(types, key, _type_of(value))
         try:
             return msgspec.json.encode(members, enc_hook=_to_list)
         except (TypeError, ValueError, RecursionError):
             raise self._bad_score_error(score, "return only values that JSON can hold") from None
 
-    def _bad_score_error(self, score: object, remedy: str) -> UserCodeError:
-        return UserCodeError(
-            f"{self._name} returned the score {shown_value(score)[:80]}: {self._describe_batch()}: {remedy}"
-        )
+    def _bad_score_error(self, score: object, remedy: str) -> BadResult:
+        return BadResult(f"{self._model.name} returned the score {shown_value(score)[:80]}", remedy)
 
 
 def _type_of(value: Any) -> str:
@@ -245,6 +308,10 @@ def by_scores(scan: Scan, number: int, step: Score) -> Callable[[], None]:
 
     def apply() -> None:
         scores = batch.receive(records)
+        if _SKIPPED_SCORE in scores:
+            for index in [index for index, score in enumerate(scores) if score == _SKIPPED_SCORE]:
+                batch.reasons[index] = SKIPPED
+                scores[index] = None
         if step.min is not None or step.max is not None:
             _remove_outside(scores, batch.reasons, step)
         if step.column:

@@ -258,7 +258,8 @@ class CorpusMethods:
         """Scores documents with any Python model, and removes those outside the limits.
 
         The model may return its scores in a list, an array or a tensor, and a score may also be a bool. An exception in
-        the model fails the job, with an error that names the batch of texts.
+        the model fails the job, with an error that names the batch of texts. With ``skip_bad``, the documents on which
+        the model raises or crashes are skipped instead, and the rest of their batch is scored without them.
 
         A model class is instantiated only in the processes that run tasks, so your own process normally does not load
         the model.
@@ -312,7 +313,8 @@ class CorpusMethods:
         steps, such as :meth:`dedup`, must use the same ``field``.
 
         The function is called once for each document that no earlier step has removed. An exception in the function
-        fails the job, with an error that names the document.
+        fails the job, with an error that names the document. With ``skip_bad``, a document on which the function raises
+        or crashes twice is skipped instead.
 
         Args:
             function: a function that takes one ``str``, such as ``ftfy.fix_text``; or a class that each worker
