@@ -12,7 +12,7 @@ BENCHMARKS = Path(__file__).resolve().parents[2] / "benchmarks"
 UNINSTALLED_PEERS = {"Flink", "Spark", "Bytewax", "Quix Streams"}
 
 # Preparing a run calls sync(), which would wait for all that other programs on this machine write.
-_UNPREPARED = """
+UNPREPARED = """
 import os, runpy, sys
 import mrcore.bench.measure
 
@@ -31,7 +31,7 @@ def rehearse(name, folder, *words):
     rows = [row for table in tables.values() for row in table if row.measurement.name == name]
     script = BENCHMARKS / rows[0].measurement.script
     report = folder / "report.json"
-    command = [sys.executable, "-P", "-c", _UNPREPARED, script, *map(str, words), "--json", report]
+    command = [sys.executable, "-P", "-c", UNPREPARED, script, *map(str, words), "--json", report]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     comparisons = json.loads(report.read_text())
