@@ -74,6 +74,8 @@ class Step(NamedTuple):
         number: identifies the step across runs of the job. None means the number of steps that ran before it.
         memory_parts: where tasks that run in the caller's process may store their tables instead of writing files.
         is_small: whether the step runs no user code and takes about as long as sending it to a worker would.
+        skips_per_record: how often the scheduler may have to skip for one record that crashes. It is 2 if a task learns
+            the batch first, and then the record. The driver enforces the user's limit on the records themselves.
     """
 
     name: str
@@ -87,6 +89,7 @@ class Step(NamedTuple):
     number: int | None = None
     memory_parts: MemoryParts | None = None
     is_small: bool = False
+    skips_per_record: int = 1
 
 
 class Executor(Protocol):

@@ -150,7 +150,7 @@ def test_an_extracted_document_is_listed_under_its_original_file(pages, step):
 
 @pytest.mark.parametrize("step", STEPS)
 def test_a_document_that_crashes_its_worker_is_skipped(documents, tried_again_at_once, step):
-    result = STEPS[step](documents, crashing).write_like("out/", executor=skipping(2, workers=1))
+    result = STEPS[step](documents, crashing).write_like("out/", executor=skipping(1, workers=1))
     assert ids_of(result) == [number for number in range(DOCUMENTS) if number != 78]
     assert [row["line"] for row in result.skipped] == [79] and result.counters["records_skipped"] == 1
 

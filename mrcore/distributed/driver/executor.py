@@ -266,7 +266,8 @@ class ClusterExecutor:
         stays = step.stays or is_checked  # unverified outputs must not reach the driver's directory
         stage, payload, files = self._packer.pack(step.tasks, runs, run_count, stays=stays)
         self._loop.call(lambda: self._job.offer(files, self._packer.unwritten))
-        return self._submit(name, step, Submission((stage,), self._options(stays=step.stays), payload), watcher)
+        options = self._options(stays=step.stays, skips_per_record=step.skips_per_record)
+        return self._submit(name, step, Submission((stage,), options, payload), watcher)
 
     def _adopt_finished_step(
         self, name: str, label: str, tasks: int, watcher: Watcher, *, stays: bool
@@ -353,10 +354,11 @@ class ClusterExecutor:
         if not self._loop.is_alive:
             raise MrcoreError(STOPPED)
 
-    def _options(self, *, stays: bool) -> JobOptions:
+    def _options(self, *, stays: bool, skips_per_record: int = 1) -> JobOptions:
         """Returns the scheduler options for a step. Outputs that do not stay on the workers are not replicated."""
         return replace(
             job_options(self._retries, is_resumable=self._place.durable),
+            skip_bad_max=self._retries.skip_bad * skips_per_record,
             build=own_build(),
             replicas=self._cluster.replicas if stays else 1,
             verify_tasks=self._cluster.verify_tasks,

@@ -306,7 +306,8 @@ class LocalExecutor:
             # The step may restart after a repair. If the job is resumable, the step is paused with its finished tasks.
             self._call(lambda job: job.end(tasks, give_up=not self._place.durable))
             raise
-        self._skipped[number] = ledger.jobs[tasks.name].skipped  # later steps may skip only what is left of the limit
+        # Later steps may skip only what is left of the limit.
+        self._skipped[number] = ledger.jobs[tasks.name].skipped // tasks.step.skips_per_record
         self._end(tasks)
         self._outputs.remove(tasks.shuffle_files())
 
@@ -415,7 +416,7 @@ class LocalExecutor:
         retries = self._retries
         return replace(
             job_options(retries, is_resumable=self._place.durable),
-            skip_bad_max=max(0, retries.skip_bad - sum(self._skipped.values())),
+            skip_bad_max=max(0, retries.skip_bad - sum(self._skipped.values())) * tasks.step.skips_per_record,
             speculate=retries.speculate and not tasks.is_stream,  # a stream can be read only once
         )
 

@@ -382,7 +382,8 @@ class Passes(StageTasks):
         # The driver reads outputs that list files. All other outputs are read by tasks, and can stay on the workers.
         stays = not any(getattr(spec.target, "is_list", False) for spec in specs)
         assert isinstance(operator, CorpusTask)
-        step = Step(operator.function, specs, stays=stays, **step_options)
+        skips_per_record = 2 if operator.function == "score" else 1
+        step = Step(operator.function, specs, stays=stays, skips_per_record=skips_per_record, **step_options)
         self.steps.execution.record_pass(self.index, self._step, len(self.steps.numbers.of(self.index)))
         results, _ = self.steps.run(self.index, step, take, phase=operator.function, checks_skipped=not is_partial)
         if not step.is_interim:
