@@ -5,6 +5,8 @@ from __future__ import annotations
 import contextlib
 import os
 
+from msgspec.structs import replace
+
 from mrcore.base.ids import AttemptId
 from mrcore.engine.environment import TaskEnv, traceparent_of
 from mrcore.engine.parts import MEMORY_OUTPUT
@@ -37,6 +39,7 @@ class Inline:
     Args:
         folder: the directory for outputs.
         disk: the disk budget that the outputs count against.
+        skip_bad: how many records on which functions fail may be skipped, in tasks that have no limit of their own.
         trace: the job's trace, if any.
         attachments: the job's environment variables and data files. The variables are set while a task runs.
     """
@@ -49,6 +52,7 @@ class Inline:
         folder: bytes,
         disk: DiskBudget | None = None,
         *,
+        skip_bad: int = 0,
         trace: Trace | None = None,
         attachments: Attachments | None = None,
     ) -> None:
@@ -56,6 +60,7 @@ class Inline:
         self._folder = folder
         self._disk = disk
         self._trace = trace
+        self._skips_left = skip_bad
         self._steps = 0
         self._definitions: LoadedDefinitions | None = None
 
@@ -105,6 +110,9 @@ class Inline:
 
             self._definitions = self._definitions or LoadedDefinitions()
             env.definitions = self._definitions
+        if self._skips_left > 0 and spec.code is not None and not spec.code.skips:
+            operator = replace(spec.operator, code=replace(spec.code, skips=self._skips_left))
+            spec = replace(spec, operators=(operator, *spec.operators[1:]))
         watcher.check()
         watcher.say(AttemptBegan(attempt, ""))
         token = MEMORY_OUTPUT.set((env.output, step.memory_parts))
@@ -118,6 +126,8 @@ class Inline:
             raise
         finally:
             MEMORY_OUTPUT.reset(token)
+        if result.failed is not None:
+            self._skips_left -= result.failed.count
         watcher.say(AttemptEnded(attempt, "", "committed", numbers=numbers_of(result)))
         return result
 

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 # Fields that vary with the driver's machine or run. The job's identity covers the code and the state of the inputs.
 _INCIDENTAL: dict[type, tuple[str, ...]] = {
     TaskSpec: ("memory", "sync", "is_uploaded"),
-    Code: ("size", "check", "places", "ceiling", "memory", "libraries"),
+    Code: ("size", "check", "places", "ceiling", "memory", "libraries", "skips"),
     Span: ("state", "reader_bytes"),
     Buckets: ("run_bytes",),
     RowSource: ("skips",),

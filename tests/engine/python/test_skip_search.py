@@ -384,3 +384,21 @@ def test_state_that_recovers_from_a_bad_record_takes_few_passes(kind):
     texts = ["broken" if number % 50 == 49 else str(number) for number in range(NUMBERS)]
     assert by_mrcore(lambda text: count("calls") or function(text), texts, 40) == by_restarting(kind, texts)
     assert counted("calls") <= 5 * NUMBERS
+
+
+def test_the_inline_step_executor_applies_its_own_limit(monkeypatch):
+    """``mrcore.executors.inline`` is a stable import path, and its callers build tasks that have no limit."""
+    good = write_numbers()
+    run = inline.Inline.run
+    results = []
+
+    def run_twice(executor, step, watcher):
+        limited = inline.Inline(executor._folder, skip_bad=NUMBERS - len(good))
+        results.extend(result for _, result in run(limited, step))
+        limited.remove(result.output for result in results)
+        return run(executor, step, watcher)
+
+    monkeypatch.setattr(inline.Inline, "run", run_twice)
+    with pytest.raises(mr.UserCodeError):
+        mr.read_text("in").map(parse).collect(workers=0)
+    assert sum(result.records_out for result in results) == len(good)
