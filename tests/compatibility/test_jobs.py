@@ -7,6 +7,7 @@ import shlex
 import shutil
 import sys
 from collections import Counter
+from pathlib import Path
 
 import msgspec
 import pytest
@@ -350,7 +351,12 @@ def check_equal_to_fresh_run(shell, name):
     resumed = files_of(shell.folder / name)
     shutil.rmtree(shell.folder / name)
     assert resume(shell, name, "-j", "0").status == 0
-    assert resumed == files_of(shell.folder / name)
+    fresh = files_of(shell.folder / name)
+    if name.startswith("skipped-in-"):  # the tasks that 0.12.0 finished did not record their exceptions
+        for files in resumed, fresh:
+            listed = files[Path("_skipped.jsonl")]
+            files[Path("_skipped.jsonl")] = re.sub(rb'(a function failed on it)[^"]*', rb"\1", listed)
+    assert resumed == fresh
 
 
 @pytest.mark.sampled(3)
@@ -360,7 +366,7 @@ def test_an_interrupted_job_is_resumed_to_the_bytes_of_a_fresh_one(release, name
     done = resume_and_check_reuse(release, name, shell)
     if release not in (*FULLY_REUSED, mr.__version__):  # an unreleased format has a fixture of today's version
         (told,) = re.findall(".*was started with.*", done.err.decode())
-        assert re.search(f"{name}/?: the job was started with mrcore {release}: ", told)
+        assert re.search(f"{name}/?: resuming: .*; the job was started with mrcore {release}: ", told)
         if name not in EITHER_WAY and (HAS_SAME_BYTECODE or not COMMANDS[name][0].startswith("run")):
             said, tasks = RESUMED.get((release, name), (NONE, None))
             (events,) = folder.glob("state/mrcore/jobs/*/events.jsonl")
