@@ -46,8 +46,11 @@ class MrcoreError(Exception):
     _columns: tuple[str, ...] = ()  # for a type error, the columns that the call reads
 
     def __str__(self) -> str:
-        text = f"{super().__str__()}; {self._kept_work}" if self._kept_work else super().__str__()
-        return escape_controls(text)  # it may quote data, and a traceback goes to a terminal
+        return f"{self._problem()}; {escape_controls(self._kept_work)}" if self._kept_work else self._problem()
+
+    def _problem(self) -> str:
+        """Returns the message without ``_kept_work``, for code that rewrites ``args``."""
+        return escape_controls(super().__str__())  # it may quote data, and a traceback goes to a terminal
 
     def _render_traceback_(self) -> list[str]:
         """Returns the traceback lines that IPython and Jupyter show."""

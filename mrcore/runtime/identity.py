@@ -64,7 +64,7 @@ _OLDEST_REUSABLE_RELEASE = (0, 9)  # the digests of earlier releases have no rev
 # The entries of Identity.job that the digests of a corpus job do not cover.
 _OPTIONS_BESIDE_DIGESTS = ("split", "skip_bad", "files")
 # How messages name the entries of Identity.job that are not spelled like their options.
-_SUBJECTS = {"verb": "the job", "name": "the job", "n": "-n", "version": "--model-version"}
+_SUBJECTS = {"verb": "the job", "name": "the job", "n": "-n", "version": "--model-version", "function": "the function"}
 # The field count in 0.9.0 of each struct that has gained fields since.
 _ORIGINAL_FIELD_COUNTS: dict[type, int] = {Lines: 5}
 

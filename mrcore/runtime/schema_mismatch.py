@@ -38,7 +38,7 @@ def mark_schema_mismatch(error: MrcoreError, graph: StageGraph, failed_stage: in
     Args:
         can_rerun: whether all input can be read again and no row has been delivered.
     """
-    message = str(error)
+    message = error._problem()
     is_mismatch = any(_is_schema_mismatch(message, read) for read in graph.inputs if isinstance(read, Rows))
     error._may_widen = is_mismatch and can_rerun and not _may_have_called_user(message, graph, failed_stage)
     if is_mismatch:

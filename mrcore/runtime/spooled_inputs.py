@@ -88,7 +88,7 @@ def _with_corpus_copies(graph: StageGraph, options: Options, control: JobControl
         except MrcoreError as error:
             if len(error.args) == 1:
                 for path, name in display_names.items():
-                    error.args = (str(error).replace(shown(path), name),)
+                    error.args = (error._problem().replace(shown(path), name),)
             raise
 
 

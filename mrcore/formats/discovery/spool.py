@@ -57,7 +57,7 @@ class Spool:
         self._files.close()
         if isinstance(error, MrcoreError) and len(error.args) == 1:
             names = {copy.decode(): shown(_shown_name(pipe)) for pipe, copy in self._copies.items()}
-            error.args = (re.sub(r"/proc/\d+/fd/\d+", lambda match: names.get(match[0], match[0]), str(error)),)
+            error.args = (re.sub(r"/proc/\d+/fd/\d+", lambda match: names.get(match[0], match[0]), error._problem()),)
 
     def replace(self, paths: tuple[str | bytes, ...], pipes: Collection[bytes]) -> tuple[str | bytes, ...]:
         """Returns the paths with each pipe replaced by a copy. Repeated mentions of a pipe are dropped.

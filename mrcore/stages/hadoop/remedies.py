@@ -27,12 +27,13 @@ def with_remedies(job: StreamingJob, sources: Mapping[str, str]) -> Iterator[Non
     try:
         yield
     except UserCodeError as error:
+        problem = error._problem()
         shipped = {path: sources[name] for path, name in job.files}
         for role, words in ("mapper", job.mapper), ("combiner", job.combiner), ("reducer", job.reducer):
             # Only a failure by exit status that comes with a log lacks a remedy. All other failures already have one.
-            needs_remedy = error.user_traceback and re.fullmatch(rf"the {role} failed: .*: exit status \d+", str(error))
+            needs_remedy = error.user_traceback and re.fullmatch(rf"the {role} failed: .*: exit status \d+", problem)
             if needs_remedy and (remedy := _remedy_of(words, error.user_traceback, shipped)):
-                error.args = (f"{error}: {remedy}",)
+                error.args = (f"{problem}: {remedy}",)
         raise
 
 
