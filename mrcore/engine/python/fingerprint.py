@@ -231,6 +231,16 @@ class _ObjectWalk(CanonicalHasher):
         elif not self.hash_if_visited(value):
             self._object(value)
 
+    def _atom(self, value: Any) -> None:
+        if self._indirect and type(value) is str and ("." in value or ":" in value):
+            self._indirect.add_constants((value,))
+        super()._atom(value)
+
+    def _bulk(self, values: list[Any] | tuple[Any, ...]) -> None:
+        if self._indirect:
+            self._indirect.add_constants(values)
+        super()._bulk(values)
+
     def _is_library(self, value: Any) -> bool:
         """Hashes a library member by name, or reuses an earlier result, and returns True.
 

@@ -14,7 +14,15 @@ import types
 from mrcore.engine.udf.installed import is_installed, user_file
 from mrcore.engine.udf.job_file import job_file_of, job_modules
 from mrcore.engine.udf.later_imports import files_of, files_with_prefix, package_folder, transitive_imports
-from mrcore.engine.udf.lookups import ANY_MODULE, Import, Lookups, compiled, source_of, with_nested_code
+from mrcore.engine.udf.lookups import (
+    ANY_MODULE,
+    Import,
+    Lookups,
+    compiled,
+    object_names_in,
+    source_of,
+    with_nested_code,
+)
 from mrcore.engine.udf.sibling_imports import PACKAGE
 
 TYPE_CHECKING = False
@@ -56,6 +64,10 @@ class ImportedFiles:
     def add_imports(self, imports: Iterable[Import], path: str) -> None:
         """Adds the modules that code in the file ``path`` imports."""
         self._added_imports |= dict.fromkeys([(imported, path) for imported in imports])
+
+    def add_object_name(self, name: str) -> None:
+        """Adds the module of the object that a string such as ``module:name`` names, if it is the user's."""
+        self._added_files |= dict.fromkeys(self._files_of_object(name))
 
     def add_places(self, texts: Iterable[str], path: str) -> None:
         """Adds the directories that code in the file ``path`` may put on ``sys.path``, given its strings."""
@@ -102,9 +114,26 @@ class ImportedFiles:
 
     def _imports_anywhere_in(self, path: str) -> list[str]:
         code = self.code_of(path)
-        lookups = Lookups(with_nested_code(code) if code else [])
+        codes = with_nested_code(code) if code else []
+        lookups = Lookups(codes)
         self.add_places(lookups.path_texts or (), path)
-        return [file for imported in lookups.imports for file in self._files_of(imported, path)]
+        names = object_names_in(constant for inner in codes for constant in inner.co_consts)
+        return [
+            *[file for imported in lookups.imports for file in self._files_of(imported, path)],
+            *[file for name in names for file in self._files_of_object(name)],
+        ]
+
+    def _files_of_object(self, name: str) -> list[str]:
+        """Returns the user files that define ``module.name``, or that ``module.py`` names.
+
+        The module must have the name, because strings such as the names of loggers and counters look the same.
+        """
+        parts = name.replace(":", ".").split(".")
+        files = self._files_of(Import(".".join(parts)), "")
+        if not files or files[-1] in self.scripts or (code := self.code_of(files[-1])) is None:
+            return []
+        defined_names = {"py", *code.co_names, *[inner.co_name for inner in with_nested_code(code)]}
+        return files if parts[-1] in defined_names else []
 
     def _files_of(self, imported: Import, path: str) -> list[str]:
         """Returns the user files that an import in the file ``path`` may load, with those of the parent packages."""

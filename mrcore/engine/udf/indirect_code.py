@@ -24,16 +24,18 @@ from mrcore.engine.udf.lookups import (
     Lookups,
     attribute_chains,
     instructions_of,
+    object_names_in,
     with_nested_code,
 )
 from mrcore.engine.udf.outdated_modules import outdated_files
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
     from mrcore.engine.udf.imported_files import ImportedFiles
 
+OBJECT_NAMES_MAX = 1000  # each costs a search of the import path, and data may hold millions, such as host names
 _DEFINITION_TYPES = (type, types.FunctionType, functools._lru_cache_wrapper)
 
 
@@ -51,6 +53,7 @@ class IndirectCode:
         self._possible_files: list[str] = []
         self._direct_files: dict[str, None] = {}  # the user files of the definitions and modules that names lead to
         self._objects: dict[int, object] = {}  # by address
+        self._object_names: set[str] = set()
 
     @property
     def _files(self) -> ImportedFiles:
@@ -97,6 +100,14 @@ class IndirectCode:
         if modules := {name: value for name, value in variables.items() if _is_user_module(value)}:
             for (variable, *attributes), is_passed_on in attribute_chains(codes, modules):
                 self._add_chain(modules[variable], attributes, is_passed_on=is_passed_on)
+
+    def add_constants(self, values: Sequence[object]) -> None:
+        """Adds the modules of the objects that strings name. A long sequence is data, and is not searched."""
+        if len(values) + len(self._object_names) <= OBJECT_NAMES_MAX:
+            for name in object_names_in(values):
+                if name not in self._object_names:
+                    self._object_names.add(name)
+                    self._files.add_object_name(name)
 
     def _add_chain(self, module: types.ModuleType, attributes: list[str], *, is_passed_on: bool) -> None:
         """Adds the module in an expression such as ``package.module.name``, unless the name shows what is read."""

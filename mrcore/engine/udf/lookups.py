@@ -21,14 +21,18 @@ from mrcore.storage.inputs.source_file import read_source
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Sequence
+    from collections.abc import Collection, Iterable, Iterator, Sequence
 
-_IMPORTERS = frozenset({"__import__", "import_module", "run_module"})  # their first argument is a module name
+_IMPORTERS = frozenset(
+    {"__import__", "find_spec", "import_module", "run_module"}
+)  # their first argument names a module
 _LOADERS = frozenset({"resolve_name", "run_path", "spec_from_file_location"})  # they can load any module
 _GLOBALS_BUILTINS = frozenset({"eval", "exec", "globals"})
 _GLOBALS_ATTRIBUTES = frozenset({"__globals__", "f_globals"})
 _PROGRAM_READERS = frozenset({"__subclasses__", "getmodule"})  # they can return objects of any loaded module
 _LOOKUP_NAMES = _IMPORTERS | _LOADERS | _GLOBALS_BUILTINS | _GLOBALS_ATTRIBUTES | _PROGRAM_READERS
+
+_OBJECT_NAME = re.compile(r"[^\W\d]\w{0,99}(?:[.:][^\W\d]\w{0,99}){1,9}")
 
 _IMPORT_OPCODE = dis.opmap["IMPORT_NAME"]
 _VARIABLE_LOADS = ("LOAD_GLOBAL", "LOAD_NAME", "LOAD_DEREF", "LOAD_CLASSDEREF", "LOAD_FROM_DICT_OR_")
@@ -157,6 +161,11 @@ def _import_of_argument(instructions: Sequence[dis.Instruction]) -> Import:
     if use.opname in ("PRECALL", "CALL", "BINARY_SUBSCR") or use.argrepr == "[]":
         return Import(text)
     return Import(re.split("[{%]", text)[0], is_prefix=True)  # the start of an f-string, a sum or a format
+
+
+def object_names_in(values: Iterable[object]) -> list[str]:
+    """Returns the strings like ``module.name`` and ``module:name``, by which a library may import an object."""
+    return [value for value in values if type(value) is str and _OBJECT_NAME.fullmatch(value)]
 
 
 def attribute_chains(codes: Sequence[types.CodeType], variables: Collection[str]) -> Iterator[tuple[list[str], bool]]:

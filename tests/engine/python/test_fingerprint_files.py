@@ -123,6 +123,22 @@ IN_OTHER_FILES = {
     "computed in an imported module": job_with(
         "import one; return one.f(module)", one="def f(name):\n return __import__(name).weight()", aid=EDITED
     ),
+    "name for a library": job_with("return pydoc.locate('aid.weight')()", "import pydoc"),
+    "name in a package": job_with("return pydoc.locate('kit.aid.weight')()", "import pydoc", **PACKAGE),
+    "name in settings": job_with(
+        "return pydoc.locate(ALL['f'])()", "import pydoc\nALL = {'f': 'aid.weight', 'g': [1]}"
+    ),
+    "name in an imported module": job_with(
+        "import one; return one.f()", one="import pydoc\ndef f():\n return pydoc.locate('aid.weight')()", aid=EDITED
+    ),
+    "entry point": job_with(
+        "return EntryPoint('a', A.target, 'b').load()()",
+        "from importlib.metadata import EntryPoint\nclass A:\n target = 'aid:weight'",
+    ),
+    "find_spec": job_with(
+        "spec = util.find_spec('aid'); spec.loader.exec_module(m := util.module_from_spec(spec)); return m.weight()",
+        "from importlib import util",
+    ),
     "__import__": job_with("return __import__('aid').weight()"),
     "__import__ with a list": job_with("return __import__('kit', fromlist=['aid']).aid.weight()", **PACKAGE),
     "getattr": job_with("return getattr(aid, name)()", "import aid"),
@@ -235,6 +251,8 @@ def test_values_that_vary_between_runs_do_not_count_in_a_module_that_counts_by_i
         ("return importlib.import_module('json'), __import__('os')", "import importlib"),
         ("return getattr(name, module), getattr(json, name), vars(name)", "import json"),
         ("return name.eval(), name.modules, 'json' in sys.modules, sys.path", "import sys"),
+        ("return LOG, 'aid.bad_rows', 'aid.txt', 'the_job.step'", "import logging\nLOG = logging.getLogger('aid')"),
+        ("return 'json.loads', 'www.example.org', 'a:b'", ""),
         ("return eval(name)", "def eval(text):\n    return text"),
         (
             "return A(1), B",
