@@ -133,6 +133,7 @@ class JobScope:
         self._finished_tasks = FinishedTasks()
         self._resume_note: ResumeNote | None = None
         self._is_worth_keeping: bool | None = None  # decided once, because tasks may finish while the job is ending
+        self._kept_fields: dict[str, object] = {}  # for the history: where a failed job has kept its work
         self._proofs: list[object] = []  # the coordinators' signed receipts for the job's steps
         self._replaced_job_name = ""  # the name of the cluster job whose work directory this run has replaced
         self.work: WorkDir
@@ -696,7 +697,7 @@ class JobScope:
         if self._record is not None:
             from mrcore.runtime.progress.history_writer import end_record
 
-            end_record(self._record, error, self._options.cluster)
+            end_record(self._record, error, self._options.cluster, self._kept_fields)
 
     def _abandon_sinks(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
         if kind is not None:
@@ -727,13 +728,14 @@ class JobScope:
 
     def _keep_failed_work(self, error: Exception) -> None:
         """Keeps the work after a failure or a full disk, and adds to the error how to continue or remove it."""
-        from mrcore.runtime.kept_work import describe_kept
+        from mrcore.runtime.kept_work import describe_kept, history_fields
 
         sinks = self._sinks
         sinks.undo()  # any replaced output was moved into a directory that the user may now remove
         if not isinstance(error, DiskFullError):
             for sink in sinks.resumable_sinks:
-                sink.mark_failed(has_failed=True)
+                sink.mark_failed(has_failed=True, job_id=self.id)
+            self._kept_fields = history_fields(self, sinks, self._options.cluster)
         sinks.keep(begun=self._has_run)
         advice = describe_kept(self, sinks, self._options.cluster, self._finished_tasks.count)
         if isinstance(error, MrcoreError):

@@ -1,4 +1,4 @@
-"""Describes the work that a job has kept after a failure, and how to resume or remove it."""
+"""Describes the work that a job has kept after a failure, and removes it when the job is cancelled."""
 
 from __future__ import annotations
 
@@ -7,15 +7,18 @@ import os
 import shlex
 
 from mrcore.base.config import show_size
-from mrcore.base.urls import without_secrets
+from mrcore.base.urls import is_url, without_secrets
 from mrcore.errors import shown
 from mrcore.plan.options import ClusterPlace
 from mrcore.runtime.sinks.spelling import COMMAND
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from mrcore.plan.options import EnginePlace
     from mrcore.runtime.job_scope import JobScope
+    from mrcore.runtime.sinks.base import ResumableSink
     from mrcore.runtime.sinks.group import SinkGroup
     from mrcore.runtime.sinks.spelling import Spelling
 
@@ -57,6 +60,38 @@ def describe_kept(scope: JobScope, sinks: SinkGroup, cluster: ClusterPlace | Eng
     if obstacle := next(filter(None, [sink.obstacle_to_resuming() for sink in sinks.resumable_sinks]), ""):
         summary += f", but cannot be reused while {obstacle}"
     return f"{summary}: continue with {_how_to_resume(scope, sinks.main.spelling)}, or {removal}: {command}"
+
+
+def history_fields(scope: JobScope, sinks: SinkGroup, cluster: ClusterPlace | EnginePlace | None) -> dict[str, object]:
+    """Returns the entries of a failed job's status from which ``mrcore jobs cancel`` finds the kept work."""
+    outputs = [os.fsdecode(path if is_url(path) else os.path.abspath(path)) for path in sinks.folders]
+    fields: dict[str, object] = {"kept_outputs": outputs, "tmp": os.fsdecode(os.path.abspath(scope.tmp))}
+    if isinstance(cluster, ClusterPlace):
+        from mrcore.distributed.driver.job_runs import name_in
+        from mrcore.runtime.progress.history_writer import cluster_fields
+
+        fields |= cluster_fields(cluster, name_in(scope.work.path))
+    return fields
+
+
+def sinks_with_work_of(job_id: str, outputs: Sequence[str]) -> list[ResumableSink]:
+    """Returns a sink for each output that still holds a failed job's work, which no later run has taken over."""
+    from mrcore.runtime.sinks.directory import DirectorySink
+    from mrcore.runtime.sinks.store import StoreSink
+
+    sinks: list[ResumableSink] = [
+        StoreSink(output, overwrite=True, resume=False, spelling=COMMAND)
+        if is_url(output)
+        else DirectorySink(os.fsencode(output), overwrite=True)
+        for output in outputs
+    ]
+    return [sink for sink in sinks if sink.failed_job() == job_id]
+
+
+def remove_kept(sink: ResumableSink, tmp: bytes) -> None:
+    """Removes the work in a sink. Opening the sink discards the work, and only a commit would replace the output."""
+    with sink.open(tmp):
+        sink.undo()
 
 
 def _how_to_resume(scope: JobScope, spelling: Spelling) -> str:

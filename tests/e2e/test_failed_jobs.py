@@ -270,14 +270,18 @@ def test_an_edit_of_the_last_corpus_step_keeps_the_passes_before_it(place):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("uses_jobs_cancel", [False, True])
 @pytest.mark.parametrize("place", ["cluster"], indirect=True)
-def test_the_command_in_the_error_removes_the_work_from_a_cluster(place):
+def test_the_work_of_a_failed_job_can_be_removed_from_a_cluster(place, uses_jobs_cancel):
     write_job(place.folder)
     (place.folder / "fault").write_text("map")
     failed = place.run("run", "jobs.py:count", "in", "--split", "file", *place.options, "--resume", "-o", "out/")
     assert list(place.folder.glob("machine-*/jobs/*/j*"))
-    cancel, remove = failed.err.splitlines()[-1].partition("remove them with: ")[2].split("; ")
-    assert place.run(*shlex.split(cancel)[1:]).status == 0
-    subprocess.run(shlex.split(remove), check=True)
+    if uses_jobs_cancel:
+        assert place.run("jobs", "cancel", "last").status == 0
+    else:
+        cancel, remove = failed.err.splitlines()[-1].partition("remove them with: ")[2].split("; ")
+        assert place.run(*shlex.split(cancel)[1:]).status == 0
+        subprocess.run(shlex.split(remove), check=True)
     assert os.listdir(place.folder / "out") == []
     wait_for(lambda: not list(place.folder.glob("machine-*/jobs/*/j*")))

@@ -8,8 +8,10 @@ from pathlib import Path
 import pytest
 
 import mrcore as mr
+from mrcore.cli.main import main
 from mrcore.runtime import job_scope
 from mrcore.runtime.sinks.publication import Publication
+from mrcore.storage.job_history.history_reader import find_job
 from tests.stores.folder_store import FolderStore
 
 JOB = """
@@ -223,6 +225,22 @@ def test_a_cancelled_job_removes_the_work_of_earlier_runs(folder, place, monkeyp
     assert [path for path in files.rglob("*") if path.is_file()] == []
 
 
+def test_cancelling_a_failed_job_removes_its_work_unless_a_later_run_has_it(folder, place, capsys):
+    path, files = place
+    mr.from_items(["old"]).write_text(path)
+    before = files_of(files)
+    with pytest.raises(mr.UserCodeError):
+        write(folder, path, overwrite=True)
+    first = find_job("last").id
+    with pytest.raises(mr.UserCodeError):
+        write(folder, path, resume=True)
+    assert main(["jobs", "cancel", first]) == 2 and list(files.glob("_work/*"))
+    assert main(["jobs", "cancel", "last"]) == 0
+    assert files_of(files) == before and not [path for path in files.glob("_work/**/*") if path.is_file()]
+    assert not list(folder.rglob("identity"))
+    assert main(["jobs", "cancel", "last"]) == 2
+
+
 def test_a_failure_in_the_commit_keeps_the_parts_and_the_earlier_output(folder, monkeypatch):
     def fail(publication):
         raise mr.OutputExistsError("cannot write")
@@ -301,6 +319,18 @@ def test_a_job_goes_on_with_a_higher_limit_on_temporary_files(shell):
     assert resumed.status == 0 and b"resuming: %b finished tasks are kept" % kept in resumed.err
     assert shell.run(*command, "-o", "undisturbed/", "--tmp-limit", "1GiB").status == 0
     assert files_of(shell.folder / "out") == files_of(shell.folder / "undisturbed")
+
+
+def test_a_command_that_may_copy_pipes_describes_the_kept_work_once(shell):
+    shell.write("words", b"".join([b"%x\n" % (number * 2654435761) for number in range(100_000)]))
+    failed = shell.run("sort", "words", "--split", "64K", "-j", "1", "-o", "out/", "--resume", "--tmp-limit", "600K")
+    assert failed.err.count(b"the finished tasks are kept") == 1
+
+
+def test_the_remedy_for_a_hadoop_streaming_job_comes_before_the_kept_work(shell, folder):
+    command = "streaming", "-input", "in", "-output", "out", "-mapper", "cat", "-reducer", "sh -c 'cat fault'"
+    failed = shell.run(*command, "--max-attempts", "1", "--resume")
+    assert has_failed(failed, "ship fault with -files fault; the finished tasks are kept")
 
 
 def test_a_hadoop_streaming_job_goes_on_after_its_reducer_failed(shell, folder):

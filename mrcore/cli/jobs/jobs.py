@@ -82,7 +82,10 @@ def add_parser(verbs: Commands) -> None:
         "--task", metavar="PHASE/N", help="show only this task, such as map/3, or p0.0.3 in the form STEP.STAGE.TASK"
     )
     logs.add_argument("--failed", action="store_true", help="only attempts that failed or were lost")
-    status = "The exit status is 1 if the job is still running after --wait."
+    status = (
+        "A running job stops and removes its work. For a failed job, the command removes the finished tasks that the "
+        "job has kept. The exit status is 1 if the job is still running after --wait."
+    )
     cancel = add_command(actions, "cancel [options] JOB", "cancel a job", "mrcore jobs cancel last", status)
     cancel.set_defaults(run=run_cancel)
     cancel.add_argument(
@@ -240,6 +243,9 @@ def run_cancel(arguments: argparse.Namespace, closed: set[int]) -> int:
     job = find_job(arguments.job)
     if (state := job.state) == DETACHED:
         return _cancel_detached(job)
+    if state == "failed" and _remove_kept_work(job):
+        write_out(f"job {job.id}: its finished tasks are removed")
+        return 0
     if state != RUNNING:
         raise UsageError(f"job {job.id} is not running: it {_ENDED[state]}, so there is nothing to cancel")
     job.request_cancel()
@@ -255,6 +261,28 @@ def run_cancel(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def _cancel_detached(job: StoredJob) -> int:
     """Cancels a detached job, by contacting the cluster that runs it."""
+    if not _end_on_cluster(job):
+        raise UsageError(f"job {job.id} is not running: the cluster no longer has it")
+    job.request_cancel()
+    write_out(f"job {job.id}: {job.state}")
+    return 0
+
+
+def _remove_kept_work(job: StoredJob) -> bool:
+    """Removes the work that a failed job has kept, and returns whether there was any."""
+    from mrcore.runtime.kept_work import remove_kept, sinks_with_work_of
+
+    status = job.status()
+    sinks = sinks_with_work_of(job.id, status.get("kept_outputs", ()))
+    if sinks and "cluster_job" in status:  # first, so that the command can be repeated if the cluster is unreachable
+        _end_on_cluster(job)
+    for sink in sinks:
+        remove_kept(sink, os.fsencode(status["tmp"]))
+    return bool(sinks)
+
+
+def _end_on_cluster(job: StoredJob) -> bool:
+    """Ends a job on the cluster that its status names, and returns whether the cluster had it."""
     from mrcore.distributed.driver.cluster_place import cluster_at
     from mrcore.distributed.driver.opening import end_job
     from mrcore.plan.options import ClusterPlace
@@ -266,11 +294,7 @@ def _cancel_detached(job: StoredJob) -> int:
         os.fsencode(token) if isinstance(token, str) else None,
         str(status.get("pin", "")),
     )
-    if not end_job(cluster_at(place), str(status.get("cluster_job"))):
-        raise UsageError(f"job {job.id} is not running: the cluster no longer has it")
-    job.request_cancel()
-    write_out(f"job {job.id}: {job.state}")
-    return 0
+    return end_job(cluster_at(place), str(status.get("cluster_job")))
 
 
 _ENDED = {

@@ -215,8 +215,15 @@ class HistoryWriter(JobRecorder):
         return self._record.cancel_wanted()
 
 
-def end_record(record: JobRecord, error: BaseException | None, place: object) -> None:
-    """Writes a job's outcome to its history record. ``place`` is the cluster that ran the job, if any."""
+def end_record(
+    record: JobRecord, error: BaseException | None, place: object, kept_fields: Mapping[str, object] | None = None
+) -> None:
+    """Writes a job's outcome to its history record.
+
+    Args:
+        place: the cluster that ran the job, if any.
+        kept_fields: the entries that say where a failed job has kept its work.
+    """
     # A broken pipe only means that the consumer stopped reading.
     if error is None or isinstance(error, BrokenPipeError):
         record.end("succeeded")
@@ -224,14 +231,19 @@ def end_record(record: JobRecord, error: BaseException | None, place: object) ->
         record.end("cancelled", str(error))
     elif isinstance(error, JobDetached):
         assert isinstance(place, ClusterPlace)
-        token = {} if place.token_file is None else {"token_file": os.path.abspath(os.fsdecode(place.token_file))}
-        pin = {"pin": place.pin} if place.pin else {}
-        record.end("detached", cluster_job=error.job, coordinator=place.coordinator, **token, **pin)
+        record.end("detached", "", **cluster_fields(place, error.job))
     elif isinstance(error, Exception):
         details = getattr(error, "user_traceback", "") or "\n".join(getattr(error, "__notes__", ()))
-        record.end("failed", str(error), **({"traceback": details} if details else {}))
+        record.end("failed", str(error), **({"traceback": details} if details else {}), **kept_fields or {})
     else:
         record.end("interrupted")
+
+
+def cluster_fields(place: ClusterPlace, name: str) -> dict[str, object]:
+    """Returns the entries of a job's status by which ``mrcore jobs cancel`` finds the job ``name`` on its cluster."""
+    token = {} if place.token_file is None else {"token_file": os.path.abspath(os.fsdecode(place.token_file))}
+    pin = {"pin": place.pin} if place.pin else {}
+    return {"cluster_job": name, "coordinator": place.coordinator, **token, **pin}
 
 
 def _fields_of(event: AttemptEnded) -> dict[str, object]:

@@ -129,7 +129,11 @@ class ResumableSink(Sink, Protocol):
         """Whether the destination holds the kept work of a run that failed. Any run may discard such work."""
         ...
 
-    def mark_failed(self, *, has_failed: bool) -> None:
+    def failed_job(self) -> str:
+        """Returns the ID in the history of the failed run whose work the destination holds; empty if there is none."""
+        ...
+
+    def mark_failed(self, *, has_failed: bool, job_id: str = "") -> None:
         """Records whether the work is that of a failed run; call it after :meth:`open`. Ignores write errors."""
         ...
 

@@ -34,6 +34,7 @@ from mrcore.storage.filesystem.files import closing_fd, write_error, writing
 from mrcore.storage.filesystem.locks import lock_file
 from mrcore.storage.filesystem.ownership import open_own_file, open_own_folder, others_may_write, why_not_own
 from mrcore.storage.filesystem.removal import list_names, remove_empty
+from mrcore.storage.filesystem.small_files import read_own_file
 from mrcore.storage.intermediate.work_files import (
     DONE,
     FAILED,
@@ -148,11 +149,15 @@ class DirectorySink:
         """Whether ``_work`` holds the kept work of a run that failed."""
         return os.path.lexists(self._path_in_output(OUTPUT_WORK, FAILED))
 
-    def mark_failed(self, *, has_failed: bool) -> None:
+    def failed_job(self) -> str:
+        """Returns the ID of the failed run whose work is in ``_work``; empty if there is none."""
+        return os.fsdecode(read_own_file(self._path_in_output(OUTPUT_WORK, FAILED)) or b"")
+
+    def mark_failed(self, *, has_failed: bool, job_id: str = "") -> None:
         """Records whether the work is that of a failed run. Without the marker, it is that of an interrupted run."""
         with contextlib.suppress(OSError, MrcoreError):
             if has_failed:
-                self._write(FAILED, b"")
+                self._write(FAILED, job_id.encode())
             else:
                 os.unlink(self._path_in_output(OUTPUT_WORK, FAILED))
 

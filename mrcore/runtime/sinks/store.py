@@ -76,6 +76,7 @@ _STAGED = rf"_work/[0-9a-f]{{32}}/(?:(?:[0-9a-f]{{32}}|job|failed|manifest)\.tmp
 _PARTIAL_UPLOAD_PATTERN = r"(?:.*/)?\.[^/]+\.[0-9a-f]{16}\.mrcore"
 _ID = "result-id"
 _FAILED = "failed.tmp"
+_JOB_ID_BYTES_MAX = 1024
 
 
 class StoreSink:
@@ -188,13 +189,20 @@ class StoreSink:
         access.check_writable(self._url)
         return _has_failed_work(self._list(WORK))
 
-    def mark_failed(self, *, has_failed: bool) -> None:
+    def failed_job(self) -> str:
+        """Returns the ID of the failed run whose work the prefix holds; empty if there is none."""
+        listing = self._list(WORK)
+        markers = [listing[name] for name in _staged_names(listing) if name.endswith(_FAILED)]
+        return os.fsdecode(access.read_small(markers[0], _JOB_ID_BYTES_MAX)) if markers else ""
+
+    def mark_failed(self, *, has_failed: bool, job_id: str = "") -> None:
         """Records whether the work is that of a failed run, unless the store does not answer in time."""
         url = self.upload + _FAILED
-        if has_failed == self._is_marked_failed:
+        if not (has_failed or self._is_marked_failed):
             return
         self._is_marked_failed = has_failed
-        request = Request(lambda: access.put(url, b"", guard=self._lease.check) if has_failed else access.delete([url]))
+        guard = self._lease.check
+        request = Request(lambda: access.put(url, job_id.encode(), guard=guard) if has_failed else access.delete([url]))
         try:
             request.wait(CLEANUP_TIMEOUT_S)
         finally:
