@@ -250,7 +250,7 @@ class JobScope:
             self._stack = stack.pop_all()
 
     def __exit__(self, *error: object) -> bool | None:
-        if self._resume_note is not None and (error[0] is None or self._has_run):
+        if self._resume_note is not None and (error[0] is None or self._finished_tasks.kept):
             self._resume_note.show()  # if the job had no task left to run
         return self._stack.__exit__(*error)  # type: ignore[arg-type]
 

@@ -133,7 +133,7 @@ def test_a_job_resumes_after_a_kill_at_each_file_operation(job, part):
         if was_done and done.status:
             assert done.failed(4, "out"), at
             continue
-        assert (done.status, done.err) == (0, b""), (at, done)
+        assert (done.status, done.err_after_resuming) == (0, b""), (at, done)
         assert job.output() == expected, at
         assert all(job.marks(("map", "reduce")[stage])[task] == 1 for stage, task in committed), at
 

@@ -100,7 +100,7 @@ def test_resuming_a_python_program_checks_the_values_its_functions_capture(shell
     job.let_go()
     shell.env["PYTHONHASHSEED"] = "77"
     done = shell.run("3")
-    assert (done.status, done.err) == (0, b"")
+    assert (done.status, done.err_after_resuming) == (0, b"")
     assert sorted((job.folder / "out" / "part-00000").read_bytes().splitlines()) == [b"0\t3", b"1\t2"]
     assert [job.marks()[task] for task in range(FILES)] == [1] * (FILES - 1) + [2]
     assert shell.run("3").status == 0, "it is done"
@@ -114,7 +114,8 @@ def tried(job, where):
     if done.status == 0:
         assert job.output() == job.expected, where
         return True
-    assert done.out == b"" and done.err.startswith(b"mrcore: ") and done.err.count(b"\n") == 1, (where, done)
+    error = done.err_after_resuming
+    assert done.out == b"" and error.startswith(b"mrcore: ") and error.count(b"\n") == 1, (where, done)
     assert not (job.folder / "out" / "_SUCCESS").exists()
     return False
 

@@ -64,8 +64,9 @@ def test_the_list_says_what_errors_would_say(shell):
         assert shell.run("inspect", f"out{number}").status == 0
         assert shell.run("wordcount", f"out{number}").out.count(b"\n") == 2  # the list is no input
         assert shell.run(*WHAT, *way, "--overwrite", "-o", f"out{number}", "-q", "x.csv", "--skip-bad", "6").err == b""
-    resumed = shell.run(*WHAT, "-j", "0", "--resume", "-o", "out0", "x.csv", "--skip-bad", "7")
-    assert resumed.failed(4, "cannot resume: out0: --skip-bad is 7, was 6")
+    resume = *WHAT, "-j", "0", "--resume", "-o", "out0", "x.csv", "--skip-bad"
+    assert shell.run(*resume, "7").status == 0
+    assert shell.run(*resume, "5").failed(4, "cannot resume: out0: --skip-bad is 5, was 6")
     shell.write("sound.csv", b"k,v\n1,2\n")
     assert shell.run(*WHAT, "--overwrite", "-o", "out0", "sound.csv").status == 0
     assert not (shell.folder / "out0" / "_skipped.jsonl").exists()
@@ -139,7 +140,8 @@ def test_records_on_which_functions_fail_are_listed(shell, monkeypatch):
     shell.write("x.csv", b"k\n1\n0\n3,4\n0\n")
     executor = mr.Local(workers=1, skip_bad=3, max_attempts=9)
     lines = mr.read_text("x.txt").map(int).write_text("lines", executor=executor)
-    assert lines.skipped == ({"file": "x.txt", "byte": 4, "reason": "a function failed on it"},)
+    reason = "a function failed on it: ValueError: invalid literal for int() with base 10: b'no'"
+    assert lines.skipped == ({"file": "x.txt", "byte": 4, "reason": reason},)
     rows = mr.read_csv("x.csv", types={"k": int}).map(lambda row: 1 / row["k"]).write_text("rows", executor=executor)
     assert [(row["byte"], row["reason"][:10]) for row in rows.skipped] == [
         (4, "a function"),

@@ -155,10 +155,12 @@ def test_nothing_is_reused_after_overwrite_or_with_other_code(counted, option, f
     assert counted.calls()[:8] == [0, 0, 1, 1, 2, 2, 3, 3]
 
 
-def test_a_job_that_fails_leaves_nothing(engine, counted):
+def test_a_job_that_fails_keeps_its_outputs_until_it_is_finished(engine, counted):
     counted.end_driver(signal.SIGKILL)
     (engine.folder / "fail").touch()
     said, _ = counted.start("--resume").communicate()
     (engine.folder / "fail").unlink()
-    assert "AssertionError" in said
+    assert "AssertionError" in said and "the finished tasks are kept" in said
+    counted.finish("--resume")
+    assert counted.calls()[:5] == list(range(5))
     engine.await_nothing_left()
