@@ -1,5 +1,6 @@
 """When a failed job keeps its finished tasks, and what later runs do with them."""
 
+import argparse
 import json
 import os
 import re
@@ -8,6 +9,7 @@ from pathlib import Path
 import pytest
 
 import mrcore as mr
+from mrcore.cli import served
 from mrcore.cli.main import main
 from mrcore.runtime import job_scope
 from mrcore.runtime.sinks.publication import Publication
@@ -239,6 +241,18 @@ def test_cancelling_a_failed_job_removes_its_work_unless_a_later_run_has_it(fold
     assert files_of(files) == before and not [path for path in files.glob("_work/**/*") if path.is_file()]
     assert not list(folder.rglob("identity"))
     assert main(["jobs", "cancel", "last"]) == 2
+
+
+@pytest.mark.parametrize("place", ["store"], indirect=True)
+def test_the_service_resumes_a_job_with_overwrite_only_if_a_store_has_its_failed_work(folder, place):
+    path, _ = place
+    arguments = argparse.Namespace(output=path, overwrite=True, resume=False)
+    served._resume_failed_work_in_store(arguments)
+    assert (arguments.overwrite, arguments.resume) == (True, False)
+    with pytest.raises(mr.UserCodeError):
+        write(folder, path, overwrite=True)
+    served._resume_failed_work_in_store(arguments)
+    assert (arguments.overwrite, arguments.resume) == (False, True)
 
 
 def test_a_failure_in_the_commit_keeps_the_parts_and_the_earlier_output(folder, monkeypatch):
