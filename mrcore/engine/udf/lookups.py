@@ -23,9 +23,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Sequence
 
-_IMPORTERS = frozenset(
-    {"__import__", "find_spec", "import_module", "run_module"}
-)  # their first argument names a module
+_IMPORTERS = frozenset({"__import__", "find_spec", "import_module", "run_module"})  # they take a module's name first
 _LOADERS = frozenset({"resolve_name", "run_path", "spec_from_file_location"})  # they can load any module
 _GLOBALS_BUILTINS = frozenset({"eval", "exec", "globals"})
 _GLOBALS_ATTRIBUTES = frozenset({"__globals__", "f_globals"})
