@@ -51,6 +51,7 @@ class TaskEnv:
         is_apart: whether ``folder`` is a remote worker's own directory, which holds copies of the files that specs name
             (:mod:`mrcore.engine.needs`).
         output: the path of the file that the attempt writes.
+        task_name: the name that all attempts of the task share; empty outside a worker.
         runs: the paths of the run files that the step's map tasks wrote, in task order.
         disk: the job's budget for intermediate files, if it has one.
         left_out: collects the rows that the current task skips.
@@ -75,6 +76,7 @@ class TaskEnv:
         self.contain: Callable[[Code], None] = lambda code: None
         self.folder = b""
         self.output = b""
+        self.task_name = ""
         self.is_apart = False
         self.runs: tuple[bytes, ...] = ()
         self.disk: DiskBudget | None = None

@@ -24,6 +24,13 @@ class Interrupted(BaseException):
     """Raised asynchronously in the thread that runs an attempt, when the attempt is cancelled."""
 
 
+class NewWorkerNeeded(BaseException):
+    """Ends an attempt that cannot run with the state that user functions have left in its worker.
+
+    The worker exits, and the task starts again in a new one, without counting as failed.
+    """
+
+
 def noop_signal_handler(number: int, frame: FrameType | None) -> None:
     """Does nothing; the handler for a signal that another process deals with.
 

@@ -12,7 +12,7 @@ import msgspec
 from mrcore.base.ids import FailureClass, LossReason, parse_attempt
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.environment import TaskEnv, traceparent_of
-from mrcore.engine.interruption import INTERRUPT, uninterrupted
+from mrcore.engine.interruption import INTERRUPT, NewWorkerNeeded, uninterrupted
 from mrcore.engine.spec import OTHER_VERSION, decode_spec
 from mrcore.engine.task import run_task
 from mrcore.errors import (
@@ -150,6 +150,7 @@ class Runner:
                     self._prepare_functions()
             name = str(start.attempt)
             env.output = env.file(name.encode())
+            env.task_name = start.attempt.task_name
             env.runs = tuple([input_paths[input_file.name] for input_file in sorted(start.inputs, key=_input_sort_key)])
             # Verified outputs must be byte-identical on all workers, and buffers kept from earlier tasks could change
             # them.
@@ -172,6 +173,8 @@ class Runner:
                 self._moved = _move_to_driver(env.output, spec.folder)
             if env.disk is not None and self._quota is not None:
                 env.disk.close()  # on NFS, an open file would prevent removal of the job's directory
+        except NewWorkerNeeded:
+            return self.stopped(start)
         except MrcoreError as error:
             return self._failure_outcome(start, error, input_paths)
         except Exception as error:  # a bug in mrcore: report it to the coordinator
@@ -181,12 +184,15 @@ class Runner:
             env.skip = ()
             if self._quota is not None:
                 env.disk = None  # not closed: after a failure, unfinalized writers may still release bytes
-            if self._modules is not None and self.has_user_code:
-                self._modules.note()
         counters = dict(result.counters)
         encoded_result = msgspec.msgpack.encode(msgspec.structs.replace(result, counters=(), output=b""))
         checksum = bytes.fromhex(result.check or "0" * 16)
         return Outcome(name, result.bytes_out, checksum, counters, encoded_result, output_digest=digest)
+
+    @property
+    def needs_new_worker(self) -> bool:
+        """Whether user functions have left state that no later attempt may see, so that this process must exit."""
+        return self._env.definitions is not None and self._env.definitions.needs_new_worker
 
     def stopped(self, start: StartAttempt) -> Outcome:
         """Removes the files of an attempt that was interrupted, and returns its outcome."""
@@ -230,7 +236,7 @@ class Runner:
 
             self._container = MemoryLimiter()
             self._env.contain = self._container.contain
-            self._env.definitions = LoadedDefinitions()
+            self._env.definitions = LoadedDefinitions(in_worker=True)
         open_standard()  # an earlier user function may have closed the standard descriptors
 
     def _compare_libraries(self, libraries: tuple[Library, ...], note: Callable[[str, str], None]) -> None:

@@ -47,6 +47,7 @@ ROW_STAGES = (
 )
 STORES = ("engine.store_tasks", "storage.stores.s3")  # safe to preload: importing them starts no thread
 PROGRAMS = ("engine.udf.job_file", "engine.udf.module_files")
+USER_CODE = (*EVERY_JOB, *FUNCTIONS, *PROGRAMS)
 
 
 def load_protocol() -> None:

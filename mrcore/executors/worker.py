@@ -190,10 +190,6 @@ class Worker:
             gc.enable()
         if attach.cwd:
             os.chdir(attach.cwd)
-        if self._modules.are_edited():
-            exit_worker(0)  # a user module was edited, and only a new process loads the new version
-        if attach.has_functions and self._modules.has_job_file():
-            exit_worker(0)  # the job file must run again in a new process, since its settings may have changed
         if attach.has_functions and NumPy.is_missing:
             exit_worker(0)  # pyarrow was loaded without NumPy, which user functions need
         NumPy.is_wanted = attach.has_functions
@@ -217,6 +213,8 @@ class Worker:
             self._session = peer.fileno()
             WorkerClient(peer, attach, runner, self._log).serve()
         self._session = -1
+        if runner.has_user_code and self._modules.are_loaded():
+            exit_worker(0)
         runner.forget()
         # Object store threads do not count, because they exit when idle.
         threads = [thread for thread in threading.enumerate() if thread.name != "mrcore-store"]

@@ -4,6 +4,9 @@ Attempts run on the main thread, because signal handlers and user functions expe
 heartbeats, receives requests to start and cancel attempts, and interrupts the main thread when its attempt is
 cancelled. The coordinator's side kills a process that does not react to the interrupt.
 
+If an attempt leaves state that no later one may see, the worker sends ``Drain`` ahead of the outcome, so that it gets
+no further attempt, and exits. Its parent replaces it.
+
 If the coordinator exits while an attempt runs, this process exits too, because the result could not be delivered. The
 worker does not time its own lease, and ignores heartbeat acknowledgements (``heard``): a user may suspend the driver
 with Ctrl-Z, and its workers and their attempts must still be alive when it resumes.
@@ -121,9 +124,13 @@ class WorkerClient:
         self._current = None
         self._active_attempts.pop(attempt, None)
         log_range = (log_start, self._log.position())
+        if self._runner.needs_new_worker:
+            self._send(wire.Drain(generation, patience_ns=1))
         self._report_outcome(
             outcome, attempt, generation, log_range, self._runner.take_spans(received_ns or started_ns, started_ns)
         )
+        if self._runner.needs_new_worker:
+            exit_worker(0)
 
     def _report_outcome(
         self, outcome: Outcome, attempt: AttemptId, generation: int, printed: tuple[int, int], spans: Spans

@@ -67,6 +67,7 @@ class CoordinatorProxy:
         self._waiting: collections.deque[wire.StartAttempt] = collections.deque()
         self._free: dict[str, Session] = {}
         self._busy: dict[AttemptId, Session] = {}
+        self._draining: set[str] = set()  # the processes that exit after their attempts
         self._heard_ns: dict[str, int] = {}  # when each process last sent a message or was seen working
 
     @property
@@ -127,9 +128,13 @@ class CoordinatorProxy:
             session.generation = GENERATION
             session.send([wire.Registered(GENERATION, _LEASE_NS, _HEARTBEAT_NS)])
             self._free[session.worker] = session
-        self._owner.on_process_message(session.worker, message)
-        if isinstance(message, wire.AttemptFinished | wire.AttemptFailed):
+        elif isinstance(message, wire.Drain):
+            self._draining.add(session.worker)
+        has_ended = isinstance(message, wire.AttemptFinished | wire.AttemptFailed)
+        if has_ended:  # before the owner is told, which may start the attempt again
             self._busy.pop(message.attempt, None)
+        self._owner.on_process_message(session.worker, message)
+        if has_ended and session.worker not in self._draining:
             self._free[session.worker] = session
         self._assign_waiting()
 
@@ -139,6 +144,7 @@ class CoordinatorProxy:
             session.open = False
             session.connection.close()
             self._free.pop(session.worker, None)
+            self._draining.discard(session.worker)
             self._heard_ns.pop(session.worker, None)
             self._busy = {attempt: busy for attempt, busy in self._busy.items() if busy is not session}
 

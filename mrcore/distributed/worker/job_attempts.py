@@ -54,6 +54,7 @@ class JobAttempts:
         self._proxy = CoordinatorProxy(settings.token, self)
         self._supply = LocalSupply(pool, settings, disk, self._proxy, listener, self._guarded, self)
         self._progress: dict[AttemptId, int] = {}  # the bytes processed by each unfinished attempt
+        self._starts: dict[AttemptId, wire.StartAttempt] = {}  # of the same attempts
         self._stopping: set[AttemptId] = set()
         self._timeout_records: dict[AttemptId, RecordPosition | None] = {}  # where stopping attempts have timed out
         self._next_tick = 0.0
@@ -64,6 +65,7 @@ class JobAttempts:
     def start(self, start: wire.StartAttempt, environment: ProcessEnvironment) -> None:
         """Runs an attempt as soon as a process is free or newly started. All its inputs must already be local."""
         self._progress[start.attempt] = 0
+        self._starts[start.attempt] = start
         self._proxy.start(start)
         self._supply.set_requirements(environment, len(self._progress), fresh=False)
         self._guarded(self._supply.start_missing)
@@ -94,6 +96,7 @@ class JobAttempts:
     def close(self) -> None:
         """Stops the busy processes and returns the idle ones to the pool. No further attempts are reported."""
         self._progress.clear()
+        self._starts.clear()
         self._pool.loop.remove(self)
         self._supply.release(kill=False, part=lambda: None)
         self._listener.close()
@@ -117,6 +120,8 @@ class JobAttempts:
                 for running in message.running:
                     if running.attempt in self._progress:
                         self._progress[running.attempt] = running.progress_bytes
+            case wire.Drain():
+                slot.is_draining = True
             case wire.AttemptNoted() | wire.OutputLost():
                 self._send_to_coordinator(message)
             case wire.AttemptFailed() | wire.AttemptFinished():
@@ -130,7 +135,12 @@ class JobAttempts:
             reserved_bytes = self._disk.settle(slot.disk_slot)
             self._disk.give(reserved_bytes - self._local_output_bytes(message))  # only the output file stays charged
         self._send_printed(slot.name, message.attempt, message.printed)
-        self._report(message)
+        is_cancelled = isinstance(message, wire.AttemptFailed) and message.failure is FailureClass.CANCELLED
+        if is_cancelled and message.attempt in self._starts and message.attempt not in self._stopping:
+            # It needs a new process. It stays on this machine, which has the list of its bad records.
+            self._proxy.start(self._starts[message.attempt])
+        else:
+            self._report(message)
 
     def _local_output_bytes(self, message: wire.AttemptFailed | wire.AttemptFinished) -> int:
         """Returns the size of an attempt's output, or 0 if it failed or moved the output to the driver's directory."""
@@ -171,6 +181,7 @@ class JobAttempts:
     def _report(self, message: wire.AttemptFailed | wire.AttemptFinished) -> None:
         """Sends an attempt's outcome to the coordinator, unless one was already sent."""
         if self._progress.pop(message.attempt, None) is not None:
+            del self._starts[message.attempt]
             self._stopping.discard(message.attempt)
             position = self._timeout_records.pop(message.attempt, None)
             if position is not None and isinstance(message, wire.AttemptFailed):

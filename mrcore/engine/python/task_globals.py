@@ -3,12 +3,16 @@
 Globals, class attributes and caches persist from task to task, so that a worker loads a model only once. But the next
 task must not see data that ``teardown`` has already emitted, or the counts of a failed attempt.
 
-After such a task, the definitions of a script are reloaded, which resets all their state.
+Such a task is therefore the last of its worker. Only a new process resets everything, including the objects of
+libraries, and no analysis has to tell which state ``teardown`` can reach.
 
-A job's file, imported modules, and the program's own classes under ``Inline`` cannot be reloaded, so they are restored
-from a snapshot. That cannot undo changes to library objects: a restored flag could wrongly indicate that a file has not
-been read, or a table not created. They are therefore restored only if ``teardown`` can reach data that tasks have
-changed. In that case all their state is restored, because other globals may describe that data.
+``Inline`` runs tasks in the user's own program, which cannot be replaced. It reloads the definitions of a script, and
+restores other state from a snapshot. That cannot undo changes to library objects: a restored flag could wrongly
+indicate that a file has not been read, or a table not created. So it restores only if ``teardown`` can reach data that
+tasks have changed. It misses data in library objects, and in modules that a function imports when it runs.
+
+A ``teardown`` that only adds to counters keeps its worker and its model, because such counts are usually kept in
+``self``. If it reads a changed global, a script's definitions are reloaded, and the user gets a note.
 """
 
 from __future__ import annotations
@@ -47,6 +51,12 @@ class InitialState:
         """Restores the snapshot if ``teardown`` can reach data that tasks have changed."""
         if self.would_be_emitted():
             self._snapshot.restore()
+
+    def has_leftovers(self) -> bool:
+        """Whether a map task may have left values that the ``teardown`` of a reduce task would emit."""
+        # A combiner still runs after the teardown of its map task, and is often the same method as reduce().
+        combine = getattr(getattr(self.teardown, "__self__", None), "combine", None)
+        return isinstance(combine, types.MethodType) or self.would_be_emitted()
 
     def would_be_emitted(self) -> bool:
         """Whether ``teardown`` can reach data that tasks have changed and that outlives the job object."""
@@ -151,7 +161,7 @@ class _WatchedTeardown:
 def globals_emitted_once(teardown: Any, definitions: LoadedDefinitions | None) -> Iterator[Callable[..., Any]]:
     """Wraps a task, and yields the function that it must call instead of ``teardown``.
 
-    Global state is reset afterwards if the task failed or ``teardown`` emitted elements.
+    Global state is discarded afterwards if the task failed or ``teardown`` emitted elements.
     """
     definitions = definitions or LoadedDefinitions()
     owner = type(getattr(teardown, "__self__", None))
@@ -166,7 +176,7 @@ def globals_emitted_once(teardown: Any, definitions: LoadedDefinitions | None) -
         has_ended_empty = watched.has_ended_empty
     finally:
         if not has_ended_empty:
-            definitions.reset()
+            definitions.discard_state()
     # Counters are usually fed from attributes of self, which does not justify reloading a script's model.
     if has_ended_empty and watched.has_counted and initial_state.would_be_emitted():
         definitions.load_again()

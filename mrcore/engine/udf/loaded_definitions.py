@@ -10,6 +10,7 @@ import io
 import pickle
 from typing import Any
 
+from mrcore.engine.interruption import NewWorkerNeeded
 from mrcore.engine.udf.user_main import forget_main, freeze_main_definitions
 
 TYPE_CHECKING = False
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 
         teardown: Any
 
-        def would_be_emitted(self) -> bool: ...
+        def has_leftovers(self) -> bool: ...
 
         def restore(self) -> None: ...
 
@@ -29,15 +30,21 @@ if TYPE_CHECKING:
 class LoadedDefinitions:
     """The classes, functions and globals that this process has loaded for one job.
 
+    Args:
+        in_worker: whether this process is a worker, which can be replaced, rather than the user's own program.
+
     Attributes:
         digest: the digest of the loaded definitions, or empty if they must be loaded.
-        initial_states: a snapshot for each class with a ``teardown`` that has run a task since the last :meth:`reset`.
+        initial_states: a snapshot for each class with a ``teardown`` that has run a task since the last reset.
+        needs_new_worker: whether this worker holds state that no later task may see, and so must exit.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *, in_worker: bool = False) -> None:
         self.digest = b""
         self._values: list[object] = []
         self.initial_states: dict[type, InitialState] = {}
+        self.needs_new_worker = False
+        self._in_worker = in_worker
         self._phase = ""
 
     def load(self, pickled: bytes) -> None:
@@ -55,16 +62,27 @@ class LoadedDefinitions:
         return _ProgramUnpickler(pickled, self._values).load()
 
     def begin_task(self, phase: str) -> None:
-        """Resets the job's globals between a map and a reduce task, if ``teardown`` would emit leftover values.
+        """Discards the job's globals between a map and a reduce task, if ``teardown`` could emit leftover values.
 
-        For example, a combiner can leave such values, because it still runs after the ``teardown`` of its map task.
+        Raises:
+            NewWorkerNeeded: this worker has such values.
         """
-        if phase != self._phase and any(state.would_be_emitted() for state in self.initial_states.values()):
-            self.reset()
+        if self.needs_new_worker:  # a trial pass in the search for bad records, whose output is never used
+            self._reset()
+        elif phase != self._phase and any(state.has_leftovers() for state in self.initial_states.values()):
+            self.discard_state()
+            if self.needs_new_worker:
+                raise NewWorkerNeeded
         self._phase = phase
 
-    def reset(self) -> None:
-        """Undoes the changes that tasks have made to globals; see :mod:`mrcore.engine.python.task_globals`."""
+    def discard_state(self) -> None:
+        """Keeps later tasks from seeing changed globals; see :mod:`mrcore.engine.python.task_globals`."""
+        if self._in_worker:
+            self.needs_new_worker = True
+        else:
+            self._reset()
+
+    def _reset(self) -> None:
         while self.initial_states:
             self.initial_states.popitem()[1].restore()  # restore the oldest snapshot last
         self.load_again()

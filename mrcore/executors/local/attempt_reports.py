@@ -93,7 +93,7 @@ class AttemptReports:
             wanted: whether the worker was ended on purpose, because the job no longer needs it.
         """
         self._watcher.say(WorkerEnded(worker, "the job is over" if wanted else how))
-        for step in self._steps.values():
+        for step in self._steps.values() if attempts else ():
             step.how_lost = how
         for attempt in attempts:
             self._emit_attempt_ended(attempt, "cancelled" if wanted else "lost", "" if wanted else how)

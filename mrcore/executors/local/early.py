@@ -16,7 +16,7 @@ from mrcore import resources
 from mrcore.base.config import EQUAL_SPLIT_MIN, SMALL_INPUT
 from mrcore.base.urls import is_url
 from mrcore.errors import MrcoreError
-from mrcore.executors.job_modules import COLUMNAR, EVERY_JOB, FUNCTIONS, PROGRAMS, ROW_STAGES, ROWS, STORES
+from mrcore.executors.job_modules import COLUMNAR, EVERY_JOB, ROW_STAGES, ROWS, STORES, USER_CODE
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -104,7 +104,7 @@ def start_for_functions(paths: Sequence[str | bytes], workers: int | None) -> No
         workers: the maximum number of workers, or None for one per core.
     """
     if workers != 0 and (size := _size_of(paths)):
-        _start(size, workers, (*EVERY_JOB, *FUNCTIONS, *PROGRAMS))
+        _start(size, workers, USER_CODE)
 
 
 def _size_of(paths: Sequence[str | bytes]) -> int:

@@ -11,7 +11,7 @@ import time
 
 import msgspec
 
-from mrcore.base.ids import CancelReason, parse_step, step_name
+from mrcore.base.ids import CancelReason, FailureClass, parse_step, step_name
 from mrcore.errors import JobCancelledError, MrcoreError
 from mrcore.executors.base import error_of
 from mrcore.executors.coordinator.coordinator import Coordinator
@@ -239,9 +239,13 @@ class LocalJob(Observer):
                         self._reports.count(running.attempt, running.progress_bytes)
             case wire.AttemptNoted():
                 emit(Noted(message.kind.value, message.text, message.attempt))
+            case wire.Drain():
+                slot.is_draining = True
             case wire.AttemptFailed() | wire.AttemptFinished():
                 slot.attempts.pop(message.attempt, None)
                 was_stopped = slot.stops.pop(message.attempt, None) is not None
+                # An attempt that needs a new worker cancels itself.
+                was_stopped |= isinstance(message, wire.AttemptFailed) and message.failure is FailureClass.CANCELLED
                 if self._disk is not None:
                     self._disk.settle(slot.disk_slot)
                 self._reports.end(message, was_stopped=was_stopped)

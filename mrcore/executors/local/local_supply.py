@@ -3,7 +3,7 @@
 If a process dies, its attempts fail at the input record that it was processing, and a new process replaces it. A
 process suspended with SIGSTOP loses its lease and is then killed. A running process that sends no heartbeats keeps its
 lease, because a user's native code may be holding the GIL. A process that does not stop a cancelled attempt in time is
-killed.
+killed. A process that drains, because user functions have left state in it, is replaced without any failure.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from mrcore.errors import InputError, MrcoreError, WorkerLostError, reason, show
 from mrcore.executors.attach import Attach
 from mrcore.executors.coordinator.wire_adapter import record_name
 from mrcore.executors.job_events import RecordAtWork
+from mrcore.executors.job_modules import USER_CODE
 from mrcore.executors.local.worker_slot import WorkerSlot
 from mrcore.executors.worker_process import start_error
 from mrcore.net.unix import LocalConnection
@@ -284,8 +285,12 @@ class LocalSupply:
             self._drain_connection(slot.connection, slot.session)
         process = slot.process
         self._last_exit_reason = f"a worker process ended: pid {process.pid}, {process.describe_exit()}"
+        if slot.is_draining and self._environment is not None:
+            self._last_exit_reason = "it was replaced, so that the next task starts with fresh globals"
+            if not self._is_fresh:
+                self._pool.start_template(self._environment, USER_CODE)
         has_registered = slot.session is not None and slot.session.generation
-        if not has_registered and process.jobs == 1:  # a reused process may exit because a module was edited
+        if not has_registered and process.jobs == 1:  # a reused process may exit because of its last job
             self._failed_starts += 1
         self._remove_worker(slot, process.record())
 
@@ -326,7 +331,9 @@ class LocalSupply:
         self._owner.worker_ended(slot.name, list(slot.attempts), exit_reason, record, wanted=self._closed)
         if slot.session is not None:
             self._by_session.pop(slot.session, None)
-            if not self._closed:
+            if slot.is_draining and not self._closed:
+                self._coordinator.close(slot.session, time.monotonic_ns())
+            elif not self._closed:
                 record_id = b"" if record is None else record_name(RecordPosition(*record))
                 self._coordinator.process_ended(slot.session, exit_reason, record_id, time.monotonic_ns())
         if slot.connection is not None:
@@ -355,7 +362,7 @@ class LocalSupply:
 
     def _return_to_pool(self, slot: WorkerSlot) -> None:
         assert self._environment is not None
-        self._pool.give(slot.process, self._environment, reusable=not self._is_fresh)
+        self._pool.give(slot.process, self._environment, reusable=not (self._is_fresh or slot.is_draining))
 
     def release(self, *, kill: bool, part: Callable[[], None]) -> None:
         """Releases all processes at the end of the job. Idle ones return to the pool, and the others are killed.

@@ -4,9 +4,10 @@ Starting an interpreter and importing the engine takes far longer than attaching
 after a job, a process waits :data:`IDLE_S` seconds for another job with the same environment. If it has run user
 functions, it only accepts jobs that load user modules from the same paths.
 
-A worker forked from the program serves as the *template*. It runs no tasks, but answers questions
-(:mod:`mrcore.executors.questions`) and creates clones, including replacements for dead workers. The program itself
-cannot be forked again once the pool's thread is running.
+One process serves as the *template*. It runs no tasks, but answers questions (:mod:`mrcore.executors.questions`) and
+creates clones, including replacements for workers that have ended. It is forked from the program if that is safe and
+the job has no user functions, and otherwise spawned. The program itself cannot be forked again once the pool's thread
+is running.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ import threading
 import time
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.executors.job_modules import EVERY_JOB, PYARROW
+from mrcore.executors.job_modules import EVERY_JOB, PROGRAMS, PYARROW
 from mrcore.executors.worker_process import WorkerChannel, WorkerProcess, environment
 from mrcore.net.event_loop import EventLoop
 from mrcore.wire.frames import FrameDecoder
@@ -112,17 +113,25 @@ class WorkerPool:
         self._template = _Idle(template, ProcessEnvironment(variables, None), 0.0)
         self.give(template, self._template.environment, reusable=True)
 
-    def start_template(self, wanted: ProcessEnvironment, modules: tuple[str, ...]) -> None:
-        """Spawns the template process, from which workers are forked, unless one exists.
+    def start_template(self, wanted: ProcessEnvironment, modules: tuple[str, ...], clones: int = 0) -> bool:
+        """Spawns the template process, from which workers are forked, unless one exists that fits ``wanted``.
 
-        It preloads ``modules``. Workers forked from it can run user code.
+        It preloads ``modules``, and then forks ``clones`` workers, which can run user code. Returns whether a process
+        was spawned.
         """
-        from mrcore.executors.questions import Question
+        if (template := self._template) is not None:
+            if template.process in self._pending_questions or self._available_template(wanted) is not None:
+                return False
+            self._close_process(template.process)
+        unused = wanted._replace(places=None)
+        try:
+            self._template = _Idle(WorkerProcess(variables=wanted.variables), unused, 0.0)
+        except OSError:  # take() will report the error
+            return False
+        from mrcore.executors.questions import Question  # imported here to overlap with the process's start
 
-        if self._template is None:
-            with contextlib.suppress(OSError):  # take() will report the error
-                self._template = _Idle(WorkerProcess(variables=wanted.variables), wanted, 0.0)
-                self._ask(self._template.process, wanted, 0, Question(modules=modules))
+        self._ask(self._template.process, unused, clones, Question(modules=modules))
+        return True
 
     def prepare(self, processes: int, places: tuple[bytes, ...] | None, modules: tuple[str, ...] = EVERY_JOB) -> None:
         """Starts workers in the background until ``processes`` are idle, so that start-up overlaps with planning.
@@ -146,6 +155,9 @@ class WorkerPool:
         process = self._available_template(wanted)
         if process is None:
             process = self._take_idle(lambda idle: idle.fits(wanted) and idle.environment.places is None)
+        # Workers that run user functions are replaced often: after a job, and after a task that left state in them.
+        if process is None and set(PROGRAMS) <= set(modules) and self.start_template(wanted, modules, missing):
+            return
         if process is None:
             try:
                 process = WorkerProcess()
@@ -243,6 +255,7 @@ class WorkerPool:
         """Sends ``question`` to a process, asks it to fork up to ``clones`` workers, and watches for its replies."""
         from mrcore.executors.questions import CLONES_MAX, encode_question
 
+        process.refuses_user_code |= PYARROW in question.modules
         channels = _make_channels(min(clones, CLONES_MAX))
         pending = _PendingQuestion(answered, channels, environment, FrameDecoder())
         self._pending_questions[process] = pending
@@ -333,7 +346,7 @@ class WorkerPool:
 
         if (template := self._available_template(wanted)) is None:
             return None
-        self._ask(template, wanted, 1, Question(modules=modules))
+        self._ask(template, wanted._replace(places=None), 1, Question(modules=modules))
         self._await_clones(wanted)
         if (process := self._take_idle(lambda idle: idle.fits(wanted))) is not None:
             process.jobs = 0  # as for a spawned process, an exit before registering counts as a failed start

@@ -81,6 +81,7 @@ class WorkerSlot:
         self.last_message_ns = 0
         self.attempts: dict[AttemptId, None] = {}  # running attempts
         self.stops: dict[AttemptId, float] = {}  # the deadline by which each cancelled attempt must stop
+        self.is_draining = False  # whether it has announced that it exits after its attempt
         self.broken: float | None = None  # when its connection ended, if it did
         self.record: tuple[bytes, int] | None = None  # the input record being processed at the last check
         self.record_since = 0.0

@@ -120,6 +120,8 @@ class OperatorChain(StageKind, frozen=True):
         choices = _join_strategies(graph, index)
         if _has_stateful_functions(stage):
             choices.append("whole groups, globals emitted once")
+        if _has_teardown(stage):  # 0.12.0 could emit a count twice
+            choices.append("a new worker after teardown")
         has_rows = stage.has_row_files or _computes_rows(stage)
         if has_rows and not stage.calls_user:
             return StageIdentity(has_rows, choices, [stage.work_repr(stage.reducer)])
@@ -201,12 +203,16 @@ def _join_strategies(graph: StageGraph, index: int) -> list[str]:
     return [repr((join and (join.build_sides, join.filters), may_defer(graph, index)))]
 
 
+def _has_teardown(stage: Stage) -> bool:
+    return any(isinstance(operator, PythonFunction | GroupPairs) and operator.teardown for operator in stage.operators)
+
+
 def _has_stateful_functions(stage: Stage) -> bool:
     """Returns whether a stage has a ``teardown``, or passes groups on to further user functions.
 
     In 0.11.0, such a stage could miscount, so its fingerprint must differ from that version's.
     """
-    if any(isinstance(operator, PythonFunction | GroupPairs) and operator.teardown for operator in stage.operators):
+    if _has_teardown(stage):
         return True
     reducer = stage.reducer
     if not isinstance(reducer, GroupPairs) or reducer.is_ungrouped or (reducer.aggregate and not reducer.reduce):
