@@ -199,6 +199,7 @@ RENAMED_MODULES: dict[str, str] = {
     "mrcore.runtime.stages.left_parts": "mrcore.runtime.stages.stage_outputs",
     "mrcore.runtime.stages.left_splits": "mrcore.runtime.stages.materialized_splits",
     "mrcore.streaming.failover.looking": "mrcore.streaming.failover.read_only",
+    "mrcore.streaming.planner.side_effects": "mrcore.engine.udf.side_effects",
     "mrcore.streaming.planner.begun_columns": "mrcore.streaming.planner.original_columns",
     "mrcore.streaming.planner.begun_expressions": "mrcore.streaming.planner.legacy_expressions",
     "mrcore.streaming.planner.begun_folding": "mrcore.streaming.planner.legacy_folding",

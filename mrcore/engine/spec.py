@@ -103,6 +103,10 @@ class Span(msgspec.Struct, frozen=True, array_like=True):
 
 Library = tuple[str, str, str]
 """A top-level module's name, its distribution's name (which may be empty), and its version."""
+ModuleVariable = tuple[str, str, str]
+"""A user module's name, the qualified name of one of its variables, and the digest of the driver's value."""
+OTHER_VALUE = "\0other value\0"
+"""The prefix of a worker's note that such a variable differs. The two names follow, separated by NUL."""
 OTHER_VERSION = "\0other version\0"
 """The prefix of a worker's note about a library version mismatch.
 
@@ -123,6 +127,7 @@ class Code(msgspec.Struct, frozen=True, array_like=True):
     memory: int = 0  # the user's explicit limit on the bytes that the functions may map; 0 if not set
     libraries: tuple[Library, ...] = ()  # the libraries that the functions may import, for remote workers
     skips: int = 0  # how many records a task may skip by running again; see mrcore.engine.python.skip_search
+    variables: tuple[ModuleVariable, ...] = ()  # see mrcore.engine.udf.module_variables
 
 
 class Elements(msgspec.Struct, frozen=True, array_like=True):

@@ -13,7 +13,7 @@ from mrcore.base.ids import FailureClass, LossReason, parse_attempt
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.environment import TaskEnv, traceparent_of
 from mrcore.engine.interruption import INTERRUPT, NewWorkerNeeded, uninterrupted
-from mrcore.engine.spec import OTHER_VERSION, decode_spec
+from mrcore.engine.spec import OTHER_VALUE, OTHER_VERSION, decode_spec
 from mrcore.engine.task import run_task
 from mrcore.errors import (
     BadRecordError,
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 
     from mrcore.base.ids import Trace
     from mrcore.engine.record_page import RecordPage
-    from mrcore.engine.spec import Library
+    from mrcore.engine.spec import Library, ModuleVariable
     from mrcore.executors.containment import MemoryLimiter
     from mrcore.executors.user_modules import UserModules
     from mrcore.storage.intermediate.budget import DiskQuota
@@ -112,6 +112,7 @@ class Runner:
         self._container: MemoryLimiter | None = None
         self._trace = trace
         self._checked_libraries: set[Library] = set()
+        self._checked_variables: set[tuple[str, str]] = set()
         self._moved: tuple[int, int] | None = None  # start and end time of moving the output to the driver's directory
 
     def run(self, start: StartAttempt, progress: Callable[[int], None], note: Callable[[str, str], None]) -> Outcome:
@@ -158,8 +159,10 @@ class Runner:
                 env.free_kept()
             try:
                 result = run_task(spec, env)
-            finally:  # a version mismatch may explain a failure
-                self._compare_libraries(() if spec.code is None else spec.code.libraries, note)
+            finally:  # a mismatch may explain a failure
+                if spec.code is not None:
+                    self._compare_libraries(spec.code.libraries, note)
+                    self._compare_variables(spec.code.variables, note)
             digest = b""
             if start.is_checked:
                 from mrcore.executors.checked_answers import comparable_result  # only cluster workers need it
@@ -249,6 +252,16 @@ class Runner:
             self._checked_libraries.update(unchecked)
             for difference in differences(unchecked):
                 note("log", OTHER_VERSION + "\0".join(difference))
+
+    def _compare_variables(self, variables: tuple[ModuleVariable, ...], note: Callable[[str, str], None]) -> None:
+        """Reports the variables of user modules loaded since the last attempt whose value differs from the driver's."""
+        for module, name, digest in variables:
+            if module in sys.modules and (module, name) not in self._checked_variables:
+                from mrcore.engine.udf.module_variables import digest_of_variable
+
+                self._checked_variables.add((module, name))
+                if digest_of_variable(module, name) != digest:
+                    note("log", f"{OTHER_VALUE}{module}\0{name}")
 
     def forget(self) -> None:
         """Frees the buffers cached between attempts and unloads the job's user functions."""

@@ -10,7 +10,8 @@ import msgspec
 
 from mrcore.base.ids import parse_step
 from mrcore.base.urls import stop_checks
-from mrcore.engine.spec import SLOW_FUNCTION
+from mrcore.engine.spec import OTHER_VALUE, SLOW_FUNCTION
+from mrcore.errors import shown
 from mrcore.executors.job_events import Noted, StageBegan, Watcher
 from mrcore.runtime.progress.meter import ProgressMeter
 from mrcore.runtime.trace.context import current_parent
@@ -62,6 +63,7 @@ class JobControl(Watcher):
         self.steps: dict[int, tuple[StageGraph, int]] = {}
         self.slow_advice = ""
         self._has_advised = False
+        self._warned: set[str] = set()
         self._stop: BaseException | None = None
 
     def add(self, reader: Callable[[JobEvent], None]) -> None:
@@ -73,7 +75,8 @@ class JobControl(Watcher):
         """Dispatches an event to all readers.
 
         Operator names are added to ``StageBegan`` events here, because executors do not know the plan. A report of slow
-        functions is replaced with ``slow_advice``, at most once per job.
+        functions is replaced with ``slow_advice``, at most once per job, and that of a differing module variable with
+        a warning, once per variable.
         """
         if isinstance(event, StageBegan) and (step := parse_step(event.step)) and step[0] in self.steps:
             graph, index = self.steps[step[0]]
@@ -85,6 +88,15 @@ class JobControl(Watcher):
                     return
                 self._has_advised = True
                 event = Noted("log", f"mrcore: note: {self.slow_advice}")
+            elif isinstance(event, Noted) and event.text.startswith(OTHER_VALUE):
+                if event.text in self._warned:
+                    return
+                self._warned.add(event.text)
+                from mrcore.engine.python.libraries import WARNING
+                from mrcore.engine.udf.module_variables import warning
+
+                module, _, name = event.text.removeprefix(OTHER_VALUE).partition("\0")
+                event = Noted("log", WARNING + shown(warning(module, name)))
             for reader in self._readers:
                 reader(event)
 

@@ -13,7 +13,7 @@ MAY_ASK_ADDRESSES = {
     "mrcore/distributed/dask_ray/resumable_executor.py::_stable_digest": "caches digests of values",
     "mrcore/distributed/shared_values.py::_ValueTable.with_references": "knows objects again; the specs give the order",
     "mrcore/connectors/kafka/avro_resolution.py::Resolution._resolve_type": "recognizes resolved records",
-    "mrcore/streaming/planner/side_effects.py::SideEffects._visit": "finds the objects that it has visited already",
+    "mrcore/engine/udf/side_effects.py::_Walk._follow": "finds the objects that it has visited already",
     "mrcore/engine/needs.py::names_in": "knows lists again; the specs give the order",
     "mrcore/engine/expr/expressions.py::_flatten_calls": "finds visited calls; their arguments decide the order",
     "mrcore/engine/operators/user_functions.py::UserObject.__hash__": "equal plans share a file; no order follows",

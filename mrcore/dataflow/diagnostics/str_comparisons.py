@@ -15,6 +15,7 @@ from typing import Any
 
 from mrcore.base.notes import note
 from mrcore.dataflow.arguments import warn
+from mrcore.engine.udf.function_parts import closure_of
 from mrcore.plan import nodes
 from mrcore.plan.properties import element_type, producer_of
 
@@ -227,12 +228,7 @@ def _names_of(function: types.FunctionType, arguments: list[object]) -> dict[str
     """Returns the values that the variables of a function have when it is called with these leading arguments."""
     code = function.__code__
     parameters = code.co_varnames[: code.co_argcount]
-    names = {"str": str, **function.__globals__}
-    for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
-        try:
-            names[name] = cell.cell_contents
-        except ValueError:  # not assigned yet
-            names[name] = _Kind.UNKNOWN
+    names = {"str": str, **function.__globals__, **closure_of(function, _Kind.UNKNOWN)}
     names |= dict.fromkeys((*code.co_varnames, *code.co_cellvars), _Kind.UNKNOWN)
     names |= zip(parameters[::-1], (function.__defaults__ or ())[::-1], strict=False)
     return names | (function.__kwdefaults__ or {}) | dict(zip(parameters, arguments, strict=False))

@@ -130,11 +130,10 @@ class CoordinatorProxy:
             self._free[session.worker] = session
         elif isinstance(message, wire.Drain):
             self._draining.add(session.worker)
-        has_ended = isinstance(message, wire.AttemptFinished | wire.AttemptFailed)
-        if has_ended:  # before the owner is told, which may start the attempt again
-            self._busy.pop(message.attempt, None)
+        elif isinstance(message, wire.AttemptFinished | wire.AttemptFailed):
+            self._busy.pop(message.attempt, None)  # before the owner is told, which may start the attempt again
         self._owner.on_process_message(session.worker, message)
-        if has_ended and session.worker not in self._draining:
+        if isinstance(message, wire.AttemptFinished | wire.AttemptFailed) and session.worker not in self._draining:
             self._free[session.worker] = session
         self._assign_waiting()
 

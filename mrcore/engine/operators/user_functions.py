@@ -10,6 +10,10 @@ import msgspec
 from mrcore.engine.operators import Operator
 from mrcore.formats.row_form import Column
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.engine.udf.side_effects import SideEffects
+
 MAP_PARTITIONS = "map_partitions"  # the kind of a function that gets an iterator of its task's elements
 _METHODS = {"map_record": "map", "batches": "map_batches"}  # step kinds whose API method has another name
 
@@ -17,10 +21,11 @@ _METHODS = {"map_record": "map", "batches": "map_batches"}  # step kinds whose A
 class UserObject:
     """Wraps a user's function, method or aggregate inside an operator, to mark it for pickling."""
 
-    __slots__ = ("value",)
+    __slots__ = ("effects", "value")
 
     def __init__(self, value: Any) -> None:
         self.value = value
+        self.effects: SideEffects | None = None  # see side_effects_of()
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, UserObject) and self.value is other.value
@@ -52,6 +57,15 @@ def wrap(value: Any) -> UserObject | None:
 def unwrap(wrapped: UserObject | None) -> Any:
     """Undoes :func:`wrap`."""
     return None if wrapped is None else wrapped.value
+
+
+def side_effects_of(function: UserObject, setup: UserObject | None = None) -> SideEffects:
+    """Returns the side effects of an operator's function and of its ``setup``. They are analysed once for each plan."""
+    if function.effects is None:
+        from mrcore.engine.udf.side_effects import SideEffects
+
+        function.effects = SideEffects(function.value, unwrap(setup))
+    return function.effects
 
 
 class PythonFunction(Operator, msgspec.Struct, frozen=True, array_like=True, tag="function"):

@@ -42,11 +42,11 @@ from mrcore.engine.flag_pickles import repair_flag_pickles
 from mrcore.engine.udf.annotations import annotations_of
 from mrcore.engine.udf.canonical import CanonicalHasher, SetTooLargeError, address_of
 from mrcore.engine.udf.enum_parts import unpickled_member_state
+from mrcore.engine.udf.function_parts import cell_content, with_nested_code
 from mrcore.engine.udf.indirect_code import IndirectCode, globals_of
 from mrcore.engine.udf.installed import LibraryModules
 from mrcore.engine.udf.interpreter_settings import DecimalSettings, decimal_settings
 from mrcore.engine.udf.job_file import job_file_of, job_modules
-from mrcore.engine.udf.lookups import with_nested_code
 from mrcore.engine.udf.module_files import checks_of_modules, checksum_of
 from mrcore.errors import InputError
 from mrcore.storage.inputs.source_file import read_source
@@ -272,7 +272,9 @@ class _ObjectWalk(CanonicalHasher):
         }
         used_globals = {name: namespace[name] for name in names if name in namespace and name not in _MODULE_NAMES}
         if self._indirect:
-            self._indirect.add_function(function, used_globals | {name: _content(cell) for name, cell in cells.items()})
+            self._indirect.add_function(
+                function, used_globals | {name: cell_content(cell, _Empty) for name, cell in cells.items()}
+            )
         used_globals |= {
             name: sys.modules[name] for name in names if name not in namespace and self._is_own_module(name)
         }
@@ -283,7 +285,7 @@ class _ObjectWalk(CanonicalHasher):
                 code,
                 function.__defaults__,
                 function.__kwdefaults__,
-                *(self._used(_content(cell), names) for cell in cells.values()),
+                *(self._used(cell_content(cell, _Empty), names) for cell in cells.values()),
                 *_flattened({name: self._used(value, names) for name, value in used_globals.items()}),
                 *_flattened(attributes),
             ]
@@ -355,7 +357,7 @@ class _ObjectWalk(CanonicalHasher):
     def _cell(self, cell: types.CellType) -> None:
         if not self.hash_if_visited(cell):
             self.head("cell")
-            self.push([_content(cell)])
+            self.push([cell_content(cell, _Empty)])
 
     def _cached(self, wrapper: Any) -> None:
         """Hashes an ``lru_cache`` wrapper by its function and parameters, ignoring its cached results."""
@@ -520,13 +522,6 @@ def _imported(lazy: Any) -> Any:
         return lazy.resolve()
     except Exception:  # the import runs user code; pickling reports the error
         return None
-
-
-def _content(cell: types.CellType) -> Any:
-    try:
-        return cell.cell_contents
-    except ValueError:
-        return _Empty
 
 
 class _Empty:

@@ -18,12 +18,16 @@ A ``teardown`` that only adds to counters keeps its worker and its model, becaus
 from __future__ import annotations
 
 import contextlib
+import functools
 import types
 from typing import Any
 
+from mrcore.base.findings import Kind, report
+from mrcore.engine.operators.user_functions import UserObject
 from mrcore.engine.python.trial_state import Snapshot
 from mrcore.engine.udf.canonical import address_of
 from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
+from mrcore.engine.udf.side_effects import SideEffects
 from mrcore.kernels.python.pull import elements_returned
 
 TYPE_CHECKING = False
@@ -51,6 +55,19 @@ class InitialState:
         """Restores the snapshot if ``teardown`` can reach data that tasks have changed."""
         if self.would_be_emitted():
             self._snapshot.restore()
+
+    @functools.cached_property
+    def counted_variable(self) -> str:
+        """The name of a global that the job's other methods change, and that ``teardown`` only reads; or else ""."""
+        job = getattr(self.teardown, "__self__", None)
+        in_teardown = SideEffects(self.teardown)
+        places = in_teardown.places - {change.place for change in in_teardown.changes}
+        methods = [getattr(job, name, None) for name in ("setup", "map", "map_batches", "combine", "reduce")]
+        changes = SideEffects(*methods).changes if places else []
+        names = [
+            change.name for change in changes if change.place in places and not (change.is_lazy or change.is_cached)
+        ]
+        return names[0] if names else ""
 
     def has_leftovers(self) -> bool:
         """Whether a map task may have left values that the ``teardown`` of a reduce task would emit."""
@@ -178,5 +195,17 @@ def globals_emitted_once(teardown: Any, definitions: LoadedDefinitions | None) -
         if not has_ended_empty:
             definitions.discard_state()
     # Counters are usually fed from attributes of self, which does not justify reloading a script's model.
-    if has_ended_empty and watched.has_counted and initial_state.would_be_emitted():
-        definitions.load_again()
+    if has_ended_empty and watched.has_counted:
+        is_changed = initial_state.would_be_emitted()
+        if is_changed:
+            definitions.load_again()
+        if is_changed or initial_state.counted_variable:
+            _report_counted_global(teardown, initial_state.counted_variable)
+
+
+def _report_counted_global(teardown: Any, variable: str) -> None:
+    problem = (
+        f"{UserObject(teardown)}() adds to a counter, and reads {variable or 'a global'}, which tasks change and a "
+        "worker may keep from task to task"
+    )
+    report(Kind("", problem, "if the counter gets that value, earlier tasks may count again: keep it in self"), 0)

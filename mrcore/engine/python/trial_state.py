@@ -24,6 +24,7 @@ from typing import Any
 
 from mrcore.engine.context import Context, RecordInput
 from mrcore.engine.udf.canonical import address_of
+from mrcore.engine.udf.function_parts import cell_content
 from mrcore.engine.udf.installed import LibraryModules
 
 TYPE_CHECKING = False
@@ -137,7 +138,7 @@ class Snapshot:
             self.names.update(value.co_names)
             self._follow(value.co_consts)
         elif kind is types.CellType:
-            content = _content_of(value)
+            content = cell_content(value, _MISSING)
             self._add_restorer(_restore_cell, value, content)
             self._follow([content])
         elif kind is types.MethodType:
@@ -247,13 +248,6 @@ def _cached_results(wrapper: Any) -> list[object]:
         table for table in tables if all(type(link).__module__ == "functools" for link in table.values())
     ]
     return [value for value in referents if not any(value is table for table in internal_tables)]
-
-
-def _content_of(cell: types.CellType) -> object:
-    try:
-        return cell.cell_contents
-    except ValueError:
-        return _MISSING
 
 
 def _slot_content(slot: types.MemberDescriptorType, owner: object) -> object:

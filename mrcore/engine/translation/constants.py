@@ -7,11 +7,12 @@ from types import ModuleType
 from typing import Any, cast
 
 from mrcore.engine.translation.assembler import Untranslatable
+from mrcore.engine.udf.function_parts import cell_content
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
-    from types import CellType, FunctionType
+    from types import FunctionType
 
 # Each task copies the constants of its program, which must stay small compared with its work and its memory.
 VALUES_MAX = 50_000
@@ -44,7 +45,7 @@ class Constants:
             raise Untranslatable(f"{name}, which a function declares global or nonlocal")
         cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
         if name in cells:
-            return self._bind(name, lambda: _contents_of(cells[name]))
+            return self._bind(name, lambda: cell_content(cells[name], _UNDEFINED))
         builtins = cast("Any", function).__builtins__  # which some type stubs lack
         if type(function.__globals__) is not dict or type(builtins) is not dict:
             raise Untranslatable(f"{name}, whose namespace is not a plain dict")
@@ -85,13 +86,6 @@ class Constants:
             self.names.append(name)
         self._bindings.append((read, value))
         return value
-
-
-def _contents_of(cell: CellType) -> object:
-    try:
-        return cell.cell_contents
-    except ValueError:  # the cell is empty
-        return _UNDEFINED
 
 
 def _fault_of(value: object) -> str:

@@ -13,7 +13,6 @@ Only :mod:`mrcore.engine.udf.pickling` calls this module; importing it loads clo
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import io
 import types
@@ -21,6 +20,7 @@ from typing import Any
 
 from mrcore.engine.udf.by_value import ValuePickler, fill_function_state, function_state, is_importable
 from mrcore.engine.udf.canonical import address_of
+from mrcore.engine.udf.function_parts import closure_of
 from mrcore.engine.udf.job_file import job_modules
 from mrcore.engine.udf.loaded_definitions import definition_at
 from mrcore.engine.udf.user_main import is_of_main
@@ -188,7 +188,7 @@ def _uses_self(function: object) -> bool:
             seen.add(address_of(function))
             if "self" in function.__code__.co_freevars:
                 return True
-            pending += [_content_of(cell) for cell in function.__closure__ or ()]
+            pending += closure_of(function).values()
     return False
 
 
@@ -246,15 +246,9 @@ def _stub_of(function: types.FunctionType) -> types.FunctionType:
 
     Modules stay in the closure, because cloudpickle uses them to import the submodules that the code refers to.
     """
-    contents = [_content_of(cell) for cell in function.__closure__ or ()]
+    contents = closure_of(function).values()
     cells = [types.CellType(content if isinstance(content, types.ModuleType) else None) for content in contents]
     return types.FunctionType(function.__code__, function.__globals__, function.__name__, None, tuple(cells))
-
-
-def _content_of(cell: types.CellType) -> object:
-    with contextlib.suppress(ValueError):  # the cell is empty
-        return cell.cell_contents
-    return None
 
 
 def _function_parts(function: types.FunctionType, stub: types.FunctionType | None) -> Any:

@@ -11,18 +11,11 @@ import os
 import sys
 import types
 
+from mrcore.engine.udf.function_parts import with_nested_code
 from mrcore.engine.udf.installed import is_installed, user_file
 from mrcore.engine.udf.job_file import job_file_of, job_modules
 from mrcore.engine.udf.later_imports import files_of, files_with_prefix, package_folder, transitive_imports
-from mrcore.engine.udf.lookups import (
-    ANY_MODULE,
-    Import,
-    Lookups,
-    compiled,
-    object_names_in,
-    source_of,
-    with_nested_code,
-)
+from mrcore.engine.udf.lookups import ANY_MODULE, Import, Lookups, compiled, object_names_in, source_of
 from mrcore.engine.udf.sibling_imports import PACKAGE
 
 TYPE_CHECKING = False

@@ -17,16 +17,9 @@ from importlib.machinery import EXTENSION_SUFFIXES
 from typing import Any
 
 from mrcore.engine.udf.canonical import address_of
+from mrcore.engine.udf.function_parts import with_nested_code
 from mrcore.engine.udf.installed import is_installed, user_file
-from mrcore.engine.udf.lookups import (
-    ANY_MODULE,
-    Import,
-    Lookups,
-    attribute_chains,
-    instructions_of,
-    object_names_in,
-    with_nested_code,
-)
+from mrcore.engine.udf.lookups import ANY_MODULE, Import, Lookups, attribute_chains, instructions_of, object_names_in
 from mrcore.engine.udf.outdated_modules import outdated_files
 
 TYPE_CHECKING = False

@@ -10,8 +10,9 @@ import os
 import sys
 from importlib.machinery import EXTENSION_SUFFIXES
 
+from mrcore.engine.udf.function_parts import with_nested_code
 from mrcore.engine.udf.installed import is_installed
-from mrcore.engine.udf.lookups import Import, Lookups, compiled, source_of, with_nested_code
+from mrcore.engine.udf.lookups import Import, Lookups, compiled, source_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -189,14 +189,6 @@ def instructions_of(code: types.CodeType, last_offset: int | None = None) -> lis
     return [instruction for instruction in instructions if instruction.opname not in ("EXTENDED_ARG", "PUSH_NULL")]
 
 
-def with_nested_code(code: types.CodeType) -> list[types.CodeType]:
-    """Returns a code object, and those of all functions and classes inside it."""
-    codes = [code]
-    for outer in codes:
-        codes += [constant for constant in outer.co_consts if isinstance(constant, types.CodeType)]
-    return codes
-
-
 def source_of(path: str) -> bytes:
     """Returns the bytes of a module's file, or none if it cannot be read."""
     try:

@@ -17,8 +17,9 @@ from importlib.machinery import SourceFileLoader
 
 from xxhash import xxh3_128_hexdigest
 
+from mrcore.engine.udf.function_parts import with_nested_code
 from mrcore.engine.udf.installed import is_installed
-from mrcore.engine.udf.lookups import compiled, instructions_of, source_of, with_nested_code
+from mrcore.engine.udf.lookups import compiled, instructions_of, source_of
 from mrcore.engine.udf.module_files import may_be_stale
 
 _START_TICKS_FIELD = 19  # in /proc/self/stat, counted after the process name

@@ -17,6 +17,7 @@ from typing import Any
 from xxhash import xxh3_128_digest
 
 from mrcore.engine.flag_pickles import repair_flag_pickles
+from mrcore.engine.udf.function_parts import closure_of
 from mrcore.engine.udf.interpreter_settings import interpreter_settings
 from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
 from mrcore.errors import SerializationError, UsageError, shown
@@ -40,6 +41,7 @@ class ProgramPickler:
 
     Attributes:
         files: the paths of the user modules and job files that this process has loaded.
+        has_modules: whether any of them is a module, which workers import afresh.
 
     Raises:
         SerializationError: an attribute or a global cannot be pickled; the error names it.
@@ -53,6 +55,7 @@ class ProgramPickler:
         job_files = [(job_file_of(module), _dump_module_changes(module)) for module in job_modules()]
         module_checksums = checks_of_modules()
         self.files = [*module_checksums, *[file.path for file, _ in job_files]]
+        self.has_modules = bool(module_checksums)
         try:
             self._definitions = Definitions(programs, named)
         except Exception as error:
@@ -258,9 +261,7 @@ def _parts(value: object) -> Iterator[tuple[str, object]]:
 def _function_references(function: types.FunctionType) -> Iterator[tuple[str, object]]:
     """Yields (path step, value) for each closure variable, global and default argument that a function uses."""
     code = function.__code__
-    for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
-        with contextlib.suppress(ValueError):  # an empty cell
-            yield f" -> {function.__qualname__}'s {name}", cell.cell_contents
+    yield from ((f" -> {function.__qualname__}'s {name}", value) for name, value in closure_of(function).items())
     module_globals = function.__globals__
     yield from ((f" -> global {name}", module_globals[name]) for name in code.co_names if name in module_globals)
     yield from ((f" -> default {default!r}", default) for default in function.__defaults__ or ())

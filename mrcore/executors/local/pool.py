@@ -113,25 +113,27 @@ class WorkerPool:
         self._template = _Idle(template, ProcessEnvironment(variables, None), 0.0)
         self.give(template, self._template.environment, reusable=True)
 
-    def start_template(self, wanted: ProcessEnvironment, modules: tuple[str, ...], clones: int = 0) -> bool:
+    def start_template(self, wanted: ProcessEnvironment, modules: tuple[str, ...]) -> None:
         """Spawns the template process, from which workers are forked, unless one exists that fits ``wanted``.
 
-        It preloads ``modules``, and then forks ``clones`` workers, which can run user code. Returns whether a process
-        was spawned.
+        It preloads ``modules``. Workers forked from it can run user code.
         """
-        if (template := self._template) is not None:
-            if template.process in self._pending_questions or self._available_template(wanted) is not None:
-                return False
-            self._close_process(template.process)
-        unused = wanted._replace(places=None)
-        try:
-            self._template = _Idle(WorkerProcess(variables=wanted.variables), unused, 0.0)
-        except OSError:  # take() will report the error
-            return False
-        from mrcore.executors.questions import Question  # imported here to overlap with the process's start
+        if self._available_template(wanted) is None and (template := self._spawn_template(wanted)) is not None:
+            from mrcore.executors.questions import Question
 
-        self._ask(self._template.process, unused, clones, Question(modules=modules))
-        return True
+            self._ask(template, wanted._replace(places=None), 0, Question(modules=modules))
+
+    def _spawn_template(self, wanted: ProcessEnvironment) -> WorkerProcess | None:
+        """Replaces the template with a spawned process. Returns None if the template is busy, or if spawning fails."""
+        if self._template is not None:
+            if self._template.process in self._pending_questions:
+                return None
+            self._close_process(self._template.process)
+        try:
+            self._template = _Idle(WorkerProcess(variables=wanted.variables), wanted._replace(places=None), 0.0)
+        except OSError:  # take() will report the error
+            return None
+        return self._template.process
 
     def prepare(self, processes: int, places: tuple[bytes, ...] | None, modules: tuple[str, ...] = EVERY_JOB) -> None:
         """Starts workers in the background until ``processes`` are idle, so that start-up overlaps with planning.
@@ -156,8 +158,8 @@ class WorkerPool:
         if process is None:
             process = self._take_idle(lambda idle: idle.fits(wanted) and idle.environment.places is None)
         # Workers that run user functions are replaced often: after a job, and after a task that left state in them.
-        if process is None and set(PROGRAMS) <= set(modules) and self.start_template(wanted, modules, missing):
-            return
+        if process is None and set(PROGRAMS) <= set(modules):
+            process = self._spawn_template(wanted)
         if process is None:
             try:
                 process = WorkerProcess()

@@ -18,7 +18,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from mrcore.engine.spec import Code, Library
+    from mrcore.engine.spec import Code, Library, ModuleVariable
     from mrcore.engine.task_plan import TaskPlan
     from mrcore.engine.udf.pickling import ProgramPickler
     from mrcore.plan.physical.stages import StageGraph
@@ -48,6 +48,7 @@ class PlanFiles:
         self.places: tuple[bytes, ...] | None = None
         self._pickler: ProgramPickler | None = None
         self._libraries: tuple[Library, ...] = ()
+        self._variables: tuple[ModuleVariable, ...] = ()
         # Keyed by plan digest, because the iterations of a loop have equal plans. The plan is stored too, since its
         # digest is valid only while it is alive.
         self._written: dict[bytes, tuple[TaskPlan, Code]] = {}
@@ -63,15 +64,20 @@ class PlanFiles:
     def _pickle_user_objects(self) -> None:
         """Writes the plan files of all stages, and finds the modules and libraries that workers need for them."""
         from mrcore.engine.udf.pickling import ProgramPickler
+        from mrcore.runtime.stages.stateful_functions import StateNotes
 
         graph = self._steps.graph
         plans: list[TaskPlan] = []
         for index, stage in enumerate(graph.stages):
             plans += stage.kind.task_plans(graph, index)
         # All stages are pickled together, so that they share the globals of the user's script.
-        self._pickler = ProgramPickler(
-            [EncodedPlan(plan).user_objects for plan in plans], self._main_definitions.values()
-        )
+        programs = [EncodedPlan(plan).user_objects for plan in plans]
+        self._pickler = ProgramPickler(programs, self._main_definitions.values())
+        if self._pickler.has_modules:
+            from mrcore.engine.udf.module_variables import digests_of_variables
+
+            self._variables = digests_of_variables([value for program in programs for value in program])
+        self._steps.state_notes = StateNotes(self._steps.sizing.slots)
         if self._steps.options.cluster is not None:
             from mrcore.engine.python.libraries import imported_libraries
 
@@ -90,7 +96,10 @@ class PlanFiles:
                 ceiling=self._steps.sizing.ceiling,
                 memory=self._steps.options.task.memory or 0,
                 libraries=self._libraries,
+                variables=self._variables,
             )
+            if self._steps.state_notes is not None:
+                self._steps.state_notes.plans[code.name] = plan
             self._written[digest] = plan, code
         return self._written[digest][1]
 

@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import Sink
     from mrcore.runtime.sinks.single import DescriptorSink, FileSink
     from mrcore.runtime.stages.csv_splits import SplitAligner
+    from mrcore.runtime.stages.stateful_functions import StateNotes
     from mrcore.runtime.stages.unpacker import Unpacker
 
 # The largest job input for which the driver concatenates pieces; one machine copies this in about ten seconds.
@@ -98,6 +99,7 @@ class StageSteps:
         self.report_sink = sinks[-1] if len(sinks) > len(graph.ends) else None
         sinks = sinks[: len(graph.ends)]
         self.deliveries = {end: Delivery(self, end, sink) for end, sink in zip(graph.ends, sinks, strict=True)}
+        self.state_notes: StateNotes | None = None  # set if the job has user functions
         survives = execution.is_resumable and sizing.workers > 0
         skips = options.retries.skip_bad
         self.grant = TaskAllowance(sizing.share, survives, skips)
@@ -167,6 +169,8 @@ class StageSteps:
         """
         if not may_guess and any(spec.unaligned_rows is not None for spec in step.tasks):
             step = step._replace(tasks=self._aligner(stage).aligned(step.tasks))
+        if self.state_notes is not None:
+            self.state_notes.check(step)
         # Number the step, and decide which steps it depends on and where its output goes.
         reads = [number for read in (*self.left.inputs_of(stage), stage) for number in self.numbers.of(read)]
         delivery = self.deliveries.get(stage)

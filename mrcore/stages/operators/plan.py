@@ -26,12 +26,14 @@ from mrcore.plan.physical.partitions import (
 )
 from mrcore.plan.physical.scans import Files, Rows, Stored
 from mrcore.stages.kind import StageIdentity, StageKind
-from mrcore.stages.operators.task_bounds import functions_see_tasks, shows_parts
+from mrcore.stages.operators.task_bounds import functions_see_tasks, has_task_state, may_read_task, shows_parts
 from mrcore.stages.operators.task_plans import task_plans
 from mrcore.stages.operators.translated_maps import Decision, decide_translation
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from mrcore.engine.task_plan import TaskPlan
     from mrcore.plan.physical.explain import StageText
     from mrcore.plan.physical.input_splits import Splits
@@ -69,25 +71,34 @@ class OperatorChain(StageKind, frozen=True):
     def has_visible_splits(self, graph: StageGraph, index: int) -> bool:
         """Returns whether the result can depend on the task boundaries of this stage, directly or through its readers.
 
-        See :mod:`mrcore.stages.operators.task_bounds`. The search is iterative, because a chain of stages may be too
-        long for recursion.
+        See :mod:`mrcore.stages.operators.task_bounds`.
+        """
+        for sharing_index in self._stages_with_splits_of(graph, index):
+            stage = graph.stages[sharing_index]
+            if stage.kind is not self:
+                if stage.kind.has_visible_splits(graph, sharing_index):
+                    return True
+                continue
+            has_visible_parts = stage.cell is not None or stage.limit is not None or shows_parts(stage)
+            if functions_see_tasks(stage) or (stage.exchange is None and has_visible_parts):
+                return True
+        return False
+
+    def _stages_with_splits_of(self, graph: StageGraph, index: int) -> Iterator[int]:
+        """Yields a stage, and the later stages whose map tasks get their boundaries from its tasks.
+
+        The search is iterative, because a chain of stages may be too long for recursion.
         """
         pending = [index]
         seen = {index}
         while pending:
             index = pending.pop()
+            yield index
             stage = graph.stages[index]
-            if stage.kind is not self:
-                if stage.kind.has_visible_splits(graph, index):
-                    return True
-            elif functions_see_tasks(stage):
-                return True
-            elif stage.exchange is None:  # each task writes one part, which becomes one split of the next stage
-                if stage.cell is not None or stage.limit is not None or shows_parts(stage):
-                    return True
+            # Without a shuffle, each task writes one part, which becomes one split of the next stage.
+            if stage.kind is self and stage.exchange is None:
                 pending += [reader for reader in graph.readers[index] if reader not in seen]
                 seen.update(graph.readers[index])
-        return False
 
     def work_bytes(self, stage: Stage, source: Source, splits: Splits) -> int:
         if is_read_natively(stage, source):
@@ -122,6 +133,12 @@ class OperatorChain(StageKind, frozen=True):
             choices.append("whole groups, globals emitted once")
         if _has_teardown(stage):  # 0.12.0 could emit a count twice
             choices.append("a new worker after teardown")
+        # 0.12.0 missed a helper that reads the task's number, and so planned other splits.
+        stages = [graph.stages[sharing_index] for sharing_index in self._stages_with_splits_of(graph, index)]
+        if any(
+            may_read_task(operator) and not has_task_state(operator) for part in stages for operator in part.operators
+        ):
+            choices.append("fixed splits for the task's number")
         has_rows = stage.has_row_files or _computes_rows(stage)
         if has_rows and not stage.calls_user:
             return StageIdentity(has_rows, choices, [stage.work_repr(stage.reducer)])

@@ -7,14 +7,12 @@ keeps one task per partition.
 
 from __future__ import annotations
 
-import contextlib
 import itertools
-import sys
 import types
 from typing import Any
 
 from mrcore.engine.operators.pairs import GroupPairs
-from mrcore.engine.operators.user_functions import MAP_PARTITIONS, MapRowBatches, PythonFunction
+from mrcore.engine.operators.user_functions import MAP_PARTITIONS, MapRowBatches, PythonFunction, side_effects_of
 from mrcore.plan.physical.outputs import Lines
 
 TYPE_CHECKING = False
@@ -45,13 +43,13 @@ def reducers_see_tasks(stage: Stage) -> bool:
     if not isinstance(reducer, GroupPairs):
         return False
     assert stage.exchange is not None
-    if stage.exchange.partitioner or reducer.setup or reducer.teardown or any(map(sees_task, stage.after)):
+    if stage.exchange.partitioner or any(map(sees_task, (reducer, *stage.after))):
         return True
     # A sort's single partition is chosen by the planner, not the user.
     is_sort = bool(stage.after) and stage.after[0].method == "sort"
-    if stage.exchange.partitions is not None and not is_sort and any(operator.calls_user for operator in stage.after):
-        return True  # the user's partition count determines which keys a function receives together
-    return reducer.reduce is not None and not _ignores_task(reducer.reduce.value, 4)
+    # The user's partition count determines which keys a function receives together.
+    has_chosen_count = stage.exchange.partitions is not None and not is_sort
+    return has_chosen_count and any(operator.calls_user for operator in stage.after)
 
 
 def shows_parts(stage: Stage) -> bool:
@@ -64,30 +62,26 @@ def shows_parts(stage: Stage) -> bool:
 
 def sees_task(operator: Operator) -> bool:
     """Returns whether an operator runs user code that can observe which elements share a task."""
+    return has_task_state(operator) or may_read_task(operator)
+
+
+def has_task_state(operator: Operator) -> bool:
+    """Returns whether an operator gives user code a batch, a partition, or a ``self`` or ``ctx`` that it uses."""
+    if isinstance(operator, GroupPairs):
+        has_hooks = bool(operator.setup or operator.teardown)
+        return has_hooks or (operator.reduce is not None and not _ignores_task(operator.reduce.value, 4))
     if not isinstance(operator, PythonFunction):
         return isinstance(operator, MapRowBatches)
     if operator.kind in ("batches", MAP_PARTITIONS) or operator.setup or operator.teardown:
         return True  # batches end at split boundaries, and a function may aggregate each batch
-    if operator.kind == "map_record":
-        return not _ignores_task(operator.function.value, 3)
-    return _asks_for_task(operator.function.value)
+    return operator.kind == "map_record" and not _ignores_task(operator.function.value, 3)
 
 
-def _asks_for_task(function: Any) -> bool:
-    """Returns whether a function's own bytecode may read ``mr.context().task``. Its callees are not inspected."""
-    function = getattr(function, "__func__", function)
-    if not isinstance(function, types.FunctionType) or "task" not in function.__code__.co_names:
-        return False
-    from mrcore.engine.context import context
-
-    # Search the function's globals and closure for context() itself, or for the mrcore package.
-    names = function.__code__.co_names
-    values = [function.__globals__.get(name) for name in names]
-    for cell in function.__closure__ or ():
-        with contextlib.suppress(ValueError):  # an unbound closure cell
-            values.append(cell.cell_contents)
-    has_package = "mrcore" in names or any(value is sys.modules["mrcore"] for value in values)
-    return any(value is context for value in values) or (has_package and "context" in names)
+def may_read_task(operator: Operator) -> bool:
+    """Returns whether an operator's function, or one that it calls, may read ``mr.context().task``."""
+    if isinstance(operator, GroupPairs):
+        return operator.reduce is not None and side_effects_of(operator.reduce, operator.setup).may_read_task
+    return isinstance(operator, PythonFunction) and side_effects_of(operator.function, operator.setup).may_read_task
 
 
 def _ignores_task(method: Any, argument_count: int) -> bool:
@@ -101,8 +95,6 @@ def _ignores_task(method: Any, argument_count: int) -> bool:
     """
     function = getattr(method, "__func__", None)
     if not isinstance(function, types.FunctionType) or function.__code__.co_argcount != argument_count:
-        return False
-    if _asks_for_task(function):
         return False
     import dis
 

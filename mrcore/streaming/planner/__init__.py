@@ -5,7 +5,7 @@ This is the streaming counterpart of :mod:`mrcore.plan.physical`. Start with ``s
 
 - Sources and sinks: ``planned_sources``, ``stream_reading``, ``stream_clock``, ``stream_outputs``.
 - Steps that need Python: ``python_steps``, ``python_aggregates``, ``encoded_rows``, ``pickled_columns``.
-- Analysis of user functions: ``row_writes``, ``side_effects``.
+- Analysis of user functions: ``row_writes``.
 - Compatibility with the stored state: ``operator_names``, ``kept_schema``,
   :mod:`mrcore.streaming.planner.original_columns`, :mod:`mrcore.streaming.planner.legacy_expressions`,
   :mod:`mrcore.streaming.planner.legacy_folding`.

@@ -6,10 +6,11 @@ faster rejects a value whose type has changed.
 
 from __future__ import annotations
 
-import contextlib
 import dis
 import functools
 from types import CodeType, FunctionType, MethodType
+
+from mrcore.engine.udf.function_parts import closure_of, with_nested_code
 
 _WRITERS = frozenset(("update", "setdefault", "setitem", "__setitem__"))
 _FUNCTIONS_MAX = 100
@@ -27,20 +28,13 @@ def may_write(function: object) -> bool:
             pending += [call for call in [vars(type(candidate)).get("__call__")] if isinstance(call, FunctionType)]
         elif candidate not in seen:
             seen.append(candidate)
-            codes = _codes_in(candidate.__code__)
+            codes = with_nested_code(candidate.__code__)
             if any(map(_writes, codes)):
                 return True
             referenced = [candidate.__globals__.get(name) for code in codes for name in code.co_names]
-            for cell in candidate.__closure__ or ():
-                with contextlib.suppress(ValueError):  # the closure cell is empty
-                    referenced.append(cell.cell_contents)
+            referenced += closure_of(candidate).values()
             pending += [value for value in referenced if isinstance(value, FunctionType)]
     return False
-
-
-def _codes_in(code: CodeType) -> list[CodeType]:
-    """Returns a code object and all code objects nested in it."""
-    return [code, *[nested for inner in code.co_consts if isinstance(inner, CodeType) for nested in _codes_in(inner)]]
 
 
 def _writes(code: CodeType) -> bool:

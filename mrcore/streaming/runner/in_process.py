@@ -15,11 +15,12 @@ from mrcore.engine.python.fingerprint import loaded_fingerprint_of
 from mrcore.engine.udf.job_file import job_modules
 from mrcore.engine.udf.module_files import places_of_modules, set_module_path
 from mrcore.engine.udf.pickling import dump_program, load_program
+from mrcore.engine.udf.side_effects import SideEffects
+from mrcore.engine.udf.user_main import lookup_qualified_name
 from mrcore.errors import SerializationError
 from mrcore.executors.local.dedicated_workers import DedicatedWorkers
 from mrcore.plan.explain import show_node
 from mrcore.plan.nodes import Ends, walk
-from mrcore.streaming.planner.side_effects import SideEffects
 from mrcore.wire.frames import FRAME_MAX
 
 TYPE_CHECKING = False
@@ -46,12 +47,12 @@ def in_process_reason(code: StreamCode, ends: Sequence[Node]) -> str:
     step_of_global: dict[tuple[str, str], str] = {}
     for step, function in steps:
         effects = SideEffects(function)
-        if effects.changed:
+        if changed := [change.name for change in effects.changes if not change.is_cached]:
             return (
-                f"{step} changes {effects.changed[0]}, but each worker would change only its own copy: keep state in "
+                f"{step} changes {changed[0]}, but each worker would change only its own copy: keep state in "
                 f"process(), and {_LOAD_IN_WORKER}"
             )
-        step_of_global |= {place: step for place in effects.module_globals if place[0] not in sent_modules}
+        step_of_global |= {place: step for place in effects.module_variables if place[0] not in sent_modules}
     sources = [source.messages.source for source in code.sources.values() if source.messages is not None]
     try:
         dumped = dump_program((code.functions, sources))
@@ -115,7 +116,8 @@ def serve(control: socket.socket) -> None:
 
 
 def _fingerprint(module: str, name: str) -> str:
-    """Returns the fingerprint of a module's global variable."""
-    value = getattr(importlib.import_module(module), name, None)
+    """Returns the fingerprint of a module's global variable or class attribute."""
+    importlib.import_module(module)
+    value = lookup_qualified_name(module, name)
     # The name suffices for a function or module: the globals used through it are compared separately.
     return value.__name__ if isinstance(value, FunctionType | ModuleType) else loaded_fingerprint_of(value)
