@@ -3,12 +3,15 @@
 import dataclasses
 import itertools
 import random
-from itertools import islice
+import sys
+from itertools import dropwhile, groupby, islice, takewhile
 
+import cloudpickle
 import pytest
 
 import mrcore as mr
 
+cloudpickle.register_pickle_by_value(sys.modules[__name__])  # workers do not find the tests
 INLINE = mr.Inline()
 GROUPS = {"ann": [10, 20, 30], "bob": [7], "cid": [1, 2, 3, 4, 5, 6, 7]}
 PAIRS = mr.from_items([(key, value) for key, values in GROUPS.items() for value in values])
@@ -140,24 +143,127 @@ def test_a_second_loop_in_one_function_gets_a_note(capsys):
     assert "continues where the first one stopped: " + __file__ in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("inner", [list, LOOKS["any"]])
-def test_a_loop_inside_a_loop_is_refused(inner):
-    def nested(values):
-        return [(value, inner(values)) for value in values]
+def take(count, values):
+    return [value for _, value in zip(range(count), values, strict=False)]
 
-    def combine(self, key, values, ctx):
-        return [(key, len(nested(values)))]
 
-    tuples = PAIRS.map(lambda pair: (pair, pair[1]))
+def until_a_multiple(values):
+    for value in values:
+        if value % 3 == 0:
+            return
+        yield value
+
+
+def with_inner_for(values):
+    for first in values:
+        run = [first]
+        for value in values:
+            if value % 4 == 0:
+                break
+            run.append(value)
+        yield run
+
+
+def three_loops_deep(values):
+    for first in values:
+        for second in values:
+            yield first, second, take(2, values)
+            if second % 2:
+                break
+
+
+def with_yield_from(values):
+    for first in values:
+        yield -first
+        yield from until_a_multiple(values)
+
+
+SHARING = {
+    "takewhile": lambda values: [[first, *takewhile(lambda value: value % 3, values)] for first in values],
+    "dropwhile": lambda values: [(first, next(dropwhile(lambda value: value % 3, values), 0)) for first in values],
+    "sum": lambda values: [first - sum(values) for first in values],
+    "max": lambda values: [(first, max(values, default=None)) for first in values],
+    "any": lambda values: [(first, any(value % 5 == 0 for value in values)) for first in values],
+    "in": lambda values: [(first, 3 in values) for first in values],
+    "islice": lambda values: [[first, *islice(values, 2)] for first in values],
+    "zip": lambda values: list(zip(values, values, strict=False)),
+    "zip in a loop": lambda values: [(first, next(zip(values, values, strict=False), None)) for first in values],
+    "groupby": lambda values: [(first, [odd for odd, _ in take(2, groupby(values, bool))]) for first in values],
+    "chain": lambda values: [take(3, itertools.chain([first], values)) for first in values],
+    "helper": lambda values: [[first, *take(3, values)] for first in values],
+    "generator": lambda values: [(first, sum(until_a_multiple(values))) for first in values],
+    "comprehension": lambda values: [(first, value) for first in values for value in values],
+    "for": lambda values: list(with_inner_for(values)),
+    "three loops": lambda values: list(three_loops_deep(values)),
+    "yield from": lambda values: list(with_yield_from(values)),
+}
+
+
+def sharing(values):
+    return SHARING["takewhile"](values)
+
+
+@pytest.mark.parametrize("read", SHARING.values(), ids=SHARING)
+def test_a_loop_inside_a_loop_advances_the_same_iterator(read):
+    def reduce(self, key, values, ctx):
+        yield key, read(values)
+
+    def single(self, key, values, ctx):
+        yield key, next(values)
+
+    expected = [(key, read(iter(values))) for key, values in WHOLE]
+    groups = PAIRS.group_by_key()
     for dataset in (
-        PAIRS.group_by_key().map_values(nested),
-        PAIRS.map_reduce(job_of(reduce=combine)),
-        PAIRS.map_reduce(job_of(reduce=combine, combine=mr.Sum())),
-        PAIRS.map_reduce(job_of(reduce=lambda self, key, values, ctx: [], combine=combine)),
-        tuples.map_reduce(job_of(reduce=combine, grouping_fields=1)),
+        groups.map_values(read),
+        groups.filter(lambda pair: read(pair[1]) is not None).map_values(read),
+        groups.map_values(read).map_partitions(iter),
+        PAIRS.map_reduce(job_of(reduce=reduce)),
+        PAIRS.map(lambda pair: (pair, pair[1])).map_reduce(job_of(reduce=reduce, grouping_fields=1)),
+        # One map task gets all pairs, so its combiner sees each group whole.
+        mr.from_items([PAIRS.collect(INLINE)]).flat_map(list).map_reduce(job_of(combine=reduce, reduce=single)),
     ):
-        with pytest.raises(mr.UserCodeError, match=r"inside a loop over them.*list\(values\)"):
-            dataset.collect(INLINE)
+        assert dataset.collect(INLINE) == expected
+    assert reduced(read, combine=mr.Sum()) == [(key, read(iter([sum(values)]))) for key, values in WHOLE]
+
+
+@pytest.mark.parametrize("workers", [0, 2])
+def test_a_shared_iterator_continues_across_blocks_and_spills(workers):
+    def numbers(seed):
+        return random.Random(seed).choices(range(1 << 60), k=60_000)
+
+    def checksum(values):
+        return hash(tuple(map(tuple, sharing(values))))
+
+    pairs = mr.from_items(range(16)).flat_map(lambda seed: (("all", number) for number in numbers(seed)))
+    executor = mr.Local(workers, memory="18MiB") if workers else mr.Inline(memory="9MiB")
+    expected = checksum(itertools.chain.from_iterable(map(numbers, range(16))))
+    assert pairs.group_by_key().map_values(checksum).collect(executor) == [("all", expected)]
+
+
+def test_a_loop_inside_a_loop_gets_the_note_of_a_second_loop(capsys):
+    def add(self, key, values, ctx):
+        return [(key, first + sum(values)) for first in values]
+
+    def total(self, key, values, ctx):
+        yield key, sum(list(values))
+
+    in_one_task = mr.from_items([PAIRS.collect(INLINE)]).flat_map(list)
+    combined = in_one_task.map_reduce(job_of(combine=add, reduce=total))
+    for dataset in (PAIRS.map_reduce(job_of(reduce=add)), combined, combined.verify()):
+        assert dataset.collect(INLINE) == [(key, sum(values)) for key, values in WHOLE]
+        assert capsys.readouterr().err.count("continues where the first one stopped: " + __file__) == 1
+    reduced(lambda values: sharing(iter(values)))
+    assert capsys.readouterr().err == ""
+
+
+def test_a_loop_after_a_complete_loop_is_refused_and_both_remedies_work():
+    def twice(values):
+        return sum(values), len(list(values))
+
+    with pytest.raises(mr.UserCodeError, match=r"read twice.*list\(values\).*values = iter\(values\)"):
+        reduced(twice)
+    assert reduced(lambda values: twice(list(values))) == [(key, twice(values)) for key, values in WHOLE]
+    assert reduced(lambda values: twice(iter(values))) == [(key, (sum(values), 0)) for key, values in WHOLE]
 
 
 def test_a_group_of_a_secondary_sort_is_refused_to_a_second_function():

@@ -16,6 +16,8 @@ import math
 from typing import Any
 
 from mrcore.engine.aggregates.function_aggregates import Aggregate, Reduce
+from mrcore.engine.python.user_code import report_second_loop
+from mrcore.engine.value_pickles import dumps
 from mrcore.errors import UserCodeError
 from mrcore.kernels.python.chain import elements_of_group
 from mrcore.kernels.python.codec import State
@@ -54,7 +56,7 @@ def verify_and_fold(
     sample = list(itertools.islice(remaining, VALUES_MAX))
     _check(shuffle, key, sample, ctx)
     yield State(sample)  # encoded before the next line runs, so that the fold may change the values
-    yield from fold(values_from(itertools.chain(sample, remaining)))
+    yield from fold(values_from(itertools.chain(sample, remaining), report_second_loop))
 
 
 def tried_again(shuffle: Shuffle, key: Any, values: Iterable[Any], ctx: Context) -> Iterator[Any]:

@@ -50,7 +50,6 @@ cdef class Values:
     cdef bint has_loop  # an iterator over these values has started
     cdef object on_second_loop  # called when a second iterator continues from the same position; may be None
     cdef bint was_advanced  # next(values) was called directly
-    cdef int64_t later_loops  # the number of iterators created after the first one started
     cdef Calls calls
     cdef int64_t call  # the sequence number of the call that owns this read position; 0 before the first read
     cdef size_t level  # the level of that call
@@ -66,10 +65,9 @@ cdef class Values:
 cdef class ValuesIterator:
     cdef Values values
     cdef bint has_begun
-    cdef int64_t later_loops  # `values.later_loops` when this iterator started
 
 
 cdef object NO_VALUE  # the sentinel that take() returns after the last value
 
 cdef Values values_of(Groups groups, ValueCodec codec)
-cpdef Values values_from(object source)
+cpdef Values values_from(object source, object on_second_loop=*)

@@ -11,7 +11,6 @@ actually reads it.
 cimport cython
 
 import gc
-import sys
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base cimport _c
@@ -231,11 +230,8 @@ cdef class Values:
         cdef Values values = self.of_caller()
         if values.ended:
             raise ValuesReadError("the values of a group were read twice: they are a one-pass iterator: "
-                                  "to read them again, keep list(values)")
-        # Count iterators to detect nested loops. `for first in values: chunk = [first, *islice(values, 9)]` is a valid
-        # way to read chunks, and only the name `islice` distinguishes it from a nested loop.
-        if values.has_loop and "islice" not in sys._getframe().f_code.co_names:
-            values.later_loops += 1
+                                  "to read them again, keep list(values); if a loop may find no values left, "
+                                  "begin with values = iter(values)")
         cdef ValuesIterator iterator = ValuesIterator.__new__(ValuesIterator)
         iterator.values = values
         return iterator
@@ -302,11 +298,10 @@ cdef class Values:
         if self.groups is None and type(self.source) is not tuple:
             raise ValuesReadError("the values of a group were read by two functions: with grouping_fields or verify, "
                                   "they are a one-pass iterator: pass on list(values)")
-        cdef Values values = values_from(self.source)
+        cdef Values values = values_from(self.source, self.on_second_loop)
         values.groups = self.groups
         values.codec = self.codec
         values.group = self.group
-        values.on_second_loop = self.on_second_loop
         return values
 
     cdef inline object take(self):
@@ -365,7 +360,7 @@ cdef class Values:
 
 @cython.freelist(4)
 cdef class ValuesIterator:
-    """The iterator of one loop over a group's values.
+    """The iterator of one loop over a group's values. All loops of a function, also nested ones, share one position.
 
     Calling ``iter()`` on it still works after it is exhausted, which ``heapq.nlargest()`` and ``chain()`` require.
     """
@@ -381,11 +376,6 @@ cdef class ValuesIterator:
                 self.values.on_second_loop()
             self.has_begun = True
             self.values.has_loop = True
-            self.later_loops = self.values.later_loops
-        elif self.later_loops != self.values.later_loops:
-            raise ValuesReadError("the values of a group were read inside a loop over them: they are a one-pass "
-                                  "iterator: for all pairs, begin with values = list(values); for one shared "
-                                  "position, begin with values = iter(values)")
         value = self.values.take()
         if value is NO_VALUE:
             raise StopIteration
@@ -424,10 +414,14 @@ cdef Values values_of(Groups groups, ValueCodec codec):
     return values
 
 
-cpdef Values values_from(object source):
-    """Returns a ``Values`` object that reads from a tuple or an iterator."""
+cpdef Values values_from(object source, object on_second_loop=None):
+    """Returns a ``Values`` object that reads from a tuple or an iterator.
+
+    ``on_second_loop`` is called when a loop over the values continues where an earlier loop stopped.
+    """
     cdef Values values = Values.__new__(Values)
     values.source = source
+    values.on_second_loop = on_second_loop
     return values
 
 
