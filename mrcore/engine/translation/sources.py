@@ -23,6 +23,7 @@ from mrcore.engine.translation.assembler import Untranslatable
 Definition: TypeAlias = ast.FunctionDef | ast.Lambda
 
 _CHANGED = "its source does not match its code, perhaps after an edit"
+_NOT_STANDALONE = "its code depends on where it is defined, as a private name such as __weight does in a class"
 _BEHAVIOUR_FLAGS = 0x3AF  # the bits of co_flags that affect behaviour; the others record nesting and __future__ imports
 _DECLARATION = r"(?m)(?:^|[:;])[ \t]*(?:global|nonlocal)[ \t]+((?:[\w, \t]|\\\n)+)"
 
@@ -37,9 +38,10 @@ def find_source(function: FunctionType) -> FunctionSource:
             lines = linecache.getlines(path, function.__globals__)
     if not lines:
         raise Untranslatable("it has no source, as under %time or python -c: define it in a plain cell or a file")
-    source = _source_in("".join(lines), function.__code__)
+    text = "".join(lines)
+    source = _source_in(text, function.__code__)
     if source is None:
-        raise Untranslatable(_CHANGED)
+        raise Untranslatable(_NOT_STANDALONE if _compiles_to(text, function.__code__) else _CHANGED)
     return source
 
 
@@ -70,6 +72,24 @@ def _source_in(text: str, code: CodeType) -> FunctionSource | None:
             if (definition := _definition_of(standalone, code)) is not None:
                 return FunctionSource(standalone, candidate.lineno - definition.lineno, variables)
     return None
+
+
+@functools.lru_cache(maxsize=64)
+def _compiles_to(text: str, code: CodeType) -> bool:
+    """Returns whether compiling the whole module ``text`` gives ``code`` for one of its functions."""
+    try:
+        with warnings.catch_warnings(action="ignore"):
+            pending = [compile(text, "<module>", "exec", dont_inherit=True)]
+    except (SyntaxError, ValueError, RecursionError, MemoryError):
+        return False
+    while pending:
+        candidate = pending.pop()
+        if candidate.co_firstlineno == code.co_firstlineno and _without_positions(candidate) == _without_positions(
+            code
+        ):
+            return True
+        pending += [constant for constant in candidate.co_consts if isinstance(constant, CodeType)]
+    return False
 
 
 @functools.lru_cache(maxsize=2)  # the functions of a job are mostly in one file
@@ -124,7 +144,13 @@ def _enclosed(definition: Definition, lines: list[str], free_names: tuple[str, .
     header = f"def _enclosing({', '.join(free_names)}):\n"
     if isinstance(definition, ast.Lambda):
         return f"{header} return ({text[definition.col_offset :].decode()})"
-    return header + text.decode() if definition.col_offset else text.decode()
+    if not definition.col_offset:
+        return text.decode()
+    # The definition would make its own name a variable of the wrapper. Unless it is one, the function's code means a
+    # global by that name, as when a method map() calls the built-in map().
+    if definition.name not in free_names:
+        header += f"{text[: definition.col_offset].decode()}global {definition.name}\n"
+    return header + text.decode()
 
 
 @functools.lru_cache(maxsize=64)
@@ -139,7 +165,7 @@ def _definition_of(standalone: str, code: CodeType) -> Definition | None:
     node: ast.AST | None = module.body[-1]
     if isinstance(node, ast.FunctionDef) and node.name == "_enclosing":
         compiled = _last_function(compiled)
-        statement = node.body[0]
+        statement = node.body[-1]
         node = statement.value if isinstance(statement, ast.Return) else statement
     if isinstance(node, Definition) and _without_positions(_last_function(compiled)) == _without_positions(code):
         return node

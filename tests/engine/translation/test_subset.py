@@ -155,3 +155,31 @@ def test_a_tuple_that_doubles_at_each_step_is_refused():
 
 def test_a_cell_may_end_its_lines_with_carriage_returns():
     check_translated([("map", defined("a = 1\rb = 2\r\nc = 3\rf = lambda x: (x, c)")["f"])])
+
+
+@pytest.mark.parametrize(
+    ("text", "reason"),
+    [
+        ("class Job:\n def map(self, line):\n  return tuple(map(int, line))\nf = Job().map", "a call of tuple()"),
+        ("class Job:\n\tdef map(self, line):\n\t\treturn line, map(int, line)\nf = Job().map", "a call of map()"),
+        ("if True:\n  def f(line):\n    return line, f(line[1:])", "a call of f()"),
+        ("def make():\n def f(line):\n  return line, f(line[1:])\n return f\nf = make()", "a call of f()"),
+        ("class Job:\n def map(self, line):\n  return line, self.__weight\nf = Job().map", "private name"),
+        ("class Job:\n def map(self, __line):\n  return __line, 1\nf = Job().map", "private name"),
+        ("def f(line):\n if line:\n  return line, f(line[1:])", "a call of f()"),
+    ],
+)
+def test_a_function_that_was_not_edited_is_never_called_edited(text, reason):
+    with pytest.raises(Untranslatable, match=re.escape(reason)):
+        translation_of([("map", defined(text)["f"])])
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "class Job:\n def len(self, line):\n  return line, len(line)\nf = Job().len",
+        "weight = 2\nclass Job:\n @staticmethod\n def weight(line):\n  return line, weight\nf = Job.weight",
+    ],
+)
+def test_a_method_may_have_the_name_of_a_global_that_it_uses(text):
+    check_translated([("map", defined(text)["f"])])
