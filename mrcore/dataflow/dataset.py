@@ -483,6 +483,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> mr.from_items(["a,b", "c"]).flat_map(lambda text: text.split(",")).collect()
             ['a', 'b', 'c']
         """
+        from mrcore.dataflow.diagnostics.lost_results import warn_of_lost_result
+
+        warn_of_lost_result("the function of flat_map()", function)
         return self._apply("flat_map", function)
 
     def key_by(self, function: Callable[[T_co], K]) -> Dataset[tuple[K, T_co]]:

@@ -8,8 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.base.callbacks import callback
-from mrcore.dataflow.arguments import warn
-from mrcore.dataflow.diagnostics.job_pitfalls import pitfalls
+from mrcore.dataflow.diagnostics.lost_results import warn_of_lost_result
 from mrcore.dataflow.diagnostics.str_comparisons import check_function
 from mrcore.dataflow.diagnostics.uncalled_methods import uncalled_methods, warn_of_uncalled
 from mrcore.dataflow.executors import parse_resources
@@ -276,8 +275,8 @@ def plan_of(job: MapReduce, paths: tuple[str | bytes, ...], *, raw: bool = False
 def steps_of(job: MapReduce, records: Node, *, is_map_only: bool = False, partitions: int | None = None) -> Node:
     """Returns the plan that applies a job to ``records``: its ``map``, a shuffle, and its ``reduce``.
 
-    It warns about methods with mrjob or Hadoop names, such as ``reducer``, that nothing calls, and about the mistakes
-    that :func:`mrcore.dataflow.diagnostics.job_pitfalls.pitfalls` finds.
+    It warns about methods with mrjob or Hadoop names, such as ``reducer``, that nothing calls, and about generators
+    that return a value.
 
     Args:
         is_map_only: omit the shuffle, regardless of what the class defines.
@@ -295,8 +294,8 @@ def steps_of(job: MapReduce, records: Node, *, is_map_only: bool = False, partit
         raise UsageError(f"job has no map(): {name}: {remedy} map(self, record, ctx)")
     for method in uncalled:
         warn_of_uncalled(job, method)
-    for text in pitfalls(job):
-        warn(text)
+    for method in ("map", "map_batches", "combine", "reduce", "teardown"):
+        warn_of_lost_result(f"{name}.{method}", getattr(job, method))
     check_function(f"{name}.map", records, job.map)
     hooks = Hooks(
         job.setup if _overrides_method(job, "setup") else None,

@@ -55,6 +55,10 @@ def with_values_mapped(plan: Node, function: Any, flattens: bool) -> Node:
     check_pairs(step.step, plan)
     if function is len and has_groups(plan):
         function = count_values
+    if flattens:
+        from mrcore.dataflow.diagnostics.lost_results import warn_of_lost_result
+
+        warn_of_lost_result("the function of flat_map_values()", function)
     return nodes.Apply(plan, "flat_map" if flattens else "map", step(function))
 
 

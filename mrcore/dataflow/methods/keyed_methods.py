@@ -38,6 +38,8 @@ if TYPE_CHECKING:
 
 def process(rows: Node, by: Sequence[str], function: Any, schema: Any, ttl: Any, name: Any) -> Node:
     """Validates the arguments of ``group_by().process()``, and returns the plan that runs ``function`` on each key."""
+    from mrcore.dataflow.diagnostics.lost_results import warn_of_lost_result
+
     if isinstance(function, type) and issubclass(function, KeyedProcess):
         raise UsageError(f"process() needs an instance, got the class: write {function.__name__}()")
     if not isinstance(function, KeyedProcess):
@@ -45,6 +47,8 @@ def process(rows: Node, by: Sequence[str], function: Any, schema: Any, ttl: Any,
     class_name = type(function).__name__
     if type(function).on_row is KeyedProcess.on_row:
         raise UsageError(f"{class_name} has no method on_row: define on_row(self, key, row, ctx)")
+    for method in ("on_row", "on_timer"):
+        warn_of_lost_result(f"{class_name}.{method}", getattr(function, method))
     input_schema = schema_of(rows) or NO_COLUMNS
     for column in by:
         if column in input_schema and input_schema[column].type == "json":

@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 
 from mrcore.dataflow.arguments import require_function, warn
+from mrcore.dataflow.diagnostics.lost_results import warn_of_lost_result
 from mrcore.engine.operators.user_functions import MAP_PARTITIONS
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
@@ -32,6 +33,7 @@ def with_partition_function(plan: Node, function: Any) -> Node:
             f"map_partitions() cannot run the async function {function.__name__}: wrap it in a regular function that "
             "calls asyncio.run()"
         )
+    warn_of_lost_result("the function of map_partitions()", function)
     return nodes.Apply(plan, MAP_PARTITIONS, function)
 
 

@@ -146,14 +146,3 @@ def test_closing_a_file_is_no_call_of_the_jobs_close(run):
 
     with pytest.warns(UserWarning, match="close is never called"):
         run(Job)
-
-
-def test_a_pair_that_a_generator_returns_gets_a_warning(run):
-    class Job(Words):
-        def reduce(self, key, values, ctx):
-            if key == "a":
-                return key, sum(values)
-            yield key, 0
-
-    with pytest.warns(UserWarning, match="reduce yields, so the pair that it returns is lost"):
-        run(Job)
