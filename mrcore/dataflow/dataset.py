@@ -2633,7 +2633,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Materializes the elements on disk for later jobs of this program. The first job that needs them stores them.
 
         The cache is stored in the temporary directory. It is removed once this dataset and all datasets derived from it
-        are garbage-collected. If an input has changed, the elements are recomputed.
+        are garbage-collected. If an input has changed, the elements are recomputed. Elements may be instances of your
+        script's own classes.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")

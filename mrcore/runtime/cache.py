@@ -7,6 +7,9 @@ removes them.
 
 User functions may read the environment variables and data files attached to a job, so jobs share a cell only if their
 attachments are equal.
+
+Pickled elements refer to the classes and functions of the program's script by name. A cell keeps these names, so that
+later jobs send the definitions to their workers even if their own functions do not use them.
 """
 
 from __future__ import annotations
@@ -28,6 +31,8 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.inputs import Found
     from mrcore.formats.row_form import Column
     from mrcore.runtime.stages.stage_outputs import MaterializedPart
+
+_SHORT_BINUNICODE = b"\x8c"  # pickle's opcode for a str of fewer than 256 bytes
 
 
 class CacheCell:
@@ -71,6 +76,7 @@ class CacheCell:
         found: Sequence[Found],
         tmp: bytes,
         columns: tuple[Column, ...] = (),
+        main_names: Sequence[str] = (),
     ) -> None:
         """Moves a finished job's files into the cache. The cache stays empty if that fails, as on a full disk.
 
@@ -79,6 +85,7 @@ class CacheCell:
             found: the inputs from which the elements were computed.
             tmp: the directory under which the cached files are kept.
             columns: the schema, if the parts are column files.
+            main_names: the classes and functions of ``__main__`` that the job's tasks had, by qualified name.
         """
         with self._lock:
             if self._stored is not None:  # a concurrent job has already filled the cell
@@ -93,10 +100,35 @@ class CacheCell:
                     path = _rename_or_copy(part.path, folder.file(f"part-{number}"))
                     stored = StoredPart(path, part.size, part.payload, part.partitions, part.raw_bytes, part.rows)
                     stored_parts.append(stored)
+                used_names = _names_in(stored_parts, main_names) if main_names and not (parser or columns) else ()
             except MrcoreError:
                 folder.remove()
                 return
-            self._stored = Stored(tuple(stored_parts), parser, folder, tuple(found), columns)
+            self._stored = Stored(tuple(stored_parts), parser, folder, tuple(found), columns, used_names)
+
+
+def _names_in(parts: Sequence[StoredPart], main_names: Sequence[str]) -> tuple[str, ...]:
+    """Returns the names of ``__main__`` that the pickles in run files may refer to.
+
+    Keeping all names would make each later job send, and its workers load, whatever computed the elements, such as a
+    model in a global. A name that only occurs in the data is kept needlessly.
+    """
+    from mrcore.storage.intermediate.runfile import RunReader
+
+    unseen = {name: _pickled_text(name) for name in main_names}
+    for part in parts:
+        with RunReader(part.path) as reader:
+            for index in range(reader.segment_count):
+                for block in map(bytes, reader.blocks(reader.segment(index))):  # no element spans two blocks
+                    if b"__main__" in block:
+                        unseen = {name: text for name, text in unseen.items() if text not in block}
+    return tuple([name for name in main_names if name not in unseen])
+
+
+def _pickled_text(name: str) -> bytes:
+    """Returns bytes that a pickle has if it refers to a name. With its opcode and size, a short name is distinctive."""
+    text = name.encode("utf-8", "surrogatepass")
+    return _SHORT_BINUNICODE + bytes([len(text)]) + text if len(text) < 256 else text
 
 
 def _rename_or_copy(path: bytes, target: bytes) -> bytes:

@@ -478,7 +478,7 @@ def _fill_caches(steps: StageSteps) -> None:
             parser = None if columns else stage.parser
             parts = steps.left.of(index)
             steps.executor.fetch([part.path for part in parts])
-            stage.cell.fill(parts, parser, inputs, steps.execution.tmp, columns)
+            stage.cell.fill(parts, parser, inputs, steps.execution.tmp, columns, steps.main_names)
 
 
 def _inputs_of(graph: StageGraph, sizing: Sizing) -> list[Found]:

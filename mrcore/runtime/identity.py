@@ -216,7 +216,12 @@ def _scan_digest_parts(read: Scan, digests: Sequence[str]) -> list[str]:
     if isinstance(read, Rows):
         return [repr((read.form, read.columns, read.raw, read.sample)), *_message_digest_parts(read)]
     if isinstance(read, Stored):
-        return [repr(file_check(part.path)) for part in read.parts]
+        parts = [repr(file_check(part.path)) for part in read.parts]
+        if read.main_names:  # the files hold only the names, but functions may call the methods of an element
+            from mrcore.engine.python.fingerprint import fingerprint_of
+
+            parts.append(fingerprint_of(read.main_definitions()))
+        return parts
     if isinstance(read, MaterializedRows):
         return [digests[read.stage], repr(read.columns)]
     if isinstance(read, Earlier):

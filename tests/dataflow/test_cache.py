@@ -3,6 +3,7 @@
 import gc
 import os
 import re
+import subprocess
 import sys
 from pathlib import Path
 
@@ -204,3 +205,129 @@ def test_a_cache_under_a_relative_directory_is_read_and_goes_with_its_dataset(tm
     assert kept(tmp)
     del cached
     assert not kept(tmp)
+
+
+CLASSES = """
+import collections, dataclasses, enum, functools, typing
+import mrcore as mr
+
+Hit = collections.namedtuple("Hit", "host size")
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Größe:
+    size: int
+
+class Level(enum.Enum):
+    LOW = 1
+    HIGH = 2
+
+class Outer:
+    class Inner(typing.NamedTuple):
+        size: int
+
+class Plain:
+    def __init__(self, size):
+        self.half = size / 2
+
+    def size(self):
+        return int(self.half * FACTOR)
+
+FACTOR = 2
+
+def double(number):
+    return number * 2
+
+@functools.cache
+def triple(number):
+    return number * 3
+
+def objects(size):
+    return Hit("a", size), [Größe(size)], {"level": Level(size % 2 + 1)}, Outer.Inner(size), Plain(size), double, triple
+
+def sizes(element):
+    hit, (data,), row, inner, plain, twice, thrice = element
+    return hit.size, data.size, row["level"].name, inner.size, plain.size(), twice(1), thrice(1)
+"""
+
+
+def script_output(shell, text):
+    shell.write("main.py", text.encode())
+    done = subprocess.run([sys.executable, "main.py"], cwd=shell.folder, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+@pytest.mark.parametrize("first", ["mr.Inline()", "mr.Local(2)"])
+def test_later_jobs_get_the_classes_and_functions_of_cached_elements(shell, first):
+    jobs = f"""
+expected = [sizes(objects(size)) for size in range(4)]
+cached = mr.from_items(range(4)).map(objects).cache()
+assert cached.size({first}) == 4
+workers = mr.Local(2)
+assert cached.map(sizes).collect(workers) == expected
+
+chained = cached.filter(lambda element: element[0].size < 3).key_by(lambda element: element[0].size).cache()
+items = mr.from_items([(size, objects(size)) for size in range(2)]).cache()
+assert (chained.size({first}), items.size({first})) == (3, 2)
+del cached
+assert chained.union(items).values().map(sizes).collect(workers) == expected[:3] + expected[:2]
+joined = chained.join(items).map_values(lambda both: tuple(map(sizes, both)))
+assert joined.collect(workers) == [(size, (expected[size],) * 2) for size in range(2)]
+print(items.values().collect(workers)[1][:4])
+"""
+    printed = "(Hit(host='a', size=1), [Größe(size=1)], {'level': <Level.HIGH: 2>}, Inner(size=1))\n"
+    assert script_output(shell, CLASSES + jobs) == printed
+
+
+def test_each_round_of_a_loop_gets_the_classes_of_the_round_before(shell):
+    jobs = """
+hits = mr.from_items([8, 40]).map(lambda size: Hit("a", size))
+halve = lambda hits: hits.map(lambda hit: hit._replace(size=hit.size // 2))
+print(hits.iterate(halve, 9, until=lambda hits: hits.map(lambda hit: hit.size).max() < 11).collect())
+"""
+    assert script_output(shell, CLASSES + jobs) == "[Hit(host='a', size=2), Hit(host='a', size=10)]\n"
+
+
+def test_later_jobs_do_not_get_the_code_that_computed_the_cached_elements(shell):
+    jobs = """
+import threading
+MODEL = {"weight": 3}
+
+def scored(size):
+    return Hit("tagged", size * MODEL["weight"])
+
+def tagged(hit):  # its name is also a string in the elements
+    return hit
+
+hits = mr.from_items([1, 2]).map(scored).map(tagged).cache()
+hits.size()
+MODEL = tagged = threading.Lock()  # cannot be pickled
+print(hits.map(lambda hit: hit.size).collect(mr.Local(1)))
+"""
+    assert script_output(shell, CLASSES + jobs) == "[3, 6]\n"
+
+
+def test_cached_elements_use_the_current_definition_of_their_class(shell):
+    jobs = """
+cached = mr.from_items([4]).map(Plain).cache()
+cached.size()
+
+class Plain:
+    def size(self):
+        return self.half * 10
+
+print([cached.map(lambda plain: plain.size()).collect(executor) for executor in (mr.Inline(), mr.Local(1))])
+"""
+    assert script_output(shell, CLASSES + jobs) == "[[20.0], [20.0]]\n"
+
+
+def test_resume_notices_an_edit_of_the_class_of_cached_elements(shell):
+    jobs = """
+cached = mr.from_items([4]).map(Plain).cache()
+cached.size()
+result = cached.map(lambda plain: ("size", plain.size())).write_tsv("out/", resume=True, executor=mr.Inline())
+print(list(result.read()))
+"""
+    assert script_output(shell, CLASSES + jobs) == "[('size', 4)]\n"
+    with pytest.raises(AssertionError, match="OutputExistsError"):
+        script_output(shell, CLASSES.replace("FACTOR = 2", "FACTOR = 4") + jobs)

@@ -40,6 +40,7 @@ class Definitions:
     Attributes:
         pickled: two consecutive pickles of lists, which share a memo. A definition's number is its index in their
             concatenation.
+        main_names: the qualified names of the classes and functions of ``__main__`` among them.
     """
 
     def __init__(self, programs: Iterable[object], named: Iterable[object] = ()) -> None:
@@ -48,7 +49,8 @@ class Definitions:
             finder.dump(program)
         roots = [*named, *finder.definitions.values()]
         out = io.BytesIO()
-        pickler = _RecordingPickler(out)
+        of_main: dict[str, Any] = {}
+        pickler = _RecordingPickler(out, of_main)
         pickler.dump(roots)
         # An object that both the definitions and a program use, such as a sentinel, becomes a definition too, so that
         # it keeps its identity.
@@ -56,6 +58,7 @@ class Definitions:
         in_both = [value for address, value in finder.objects.items() if address in shared]
         pickler.dump(in_both)
         self.pickled = out.getvalue()
+        self.main_names = tuple(of_main)
         self._values = [*roots, *in_both]  # keep them alive, so that their addresses are not reused
         self._numbers = {address_of(value): number for number, value in enumerate(self._values)}
         self._stubs = finder.stubs
@@ -74,12 +77,13 @@ class _RecordingPickler(ValuePickler):
     """Pickles by value, and records the objects whose identity matters, by address.
 
     Args:
+        sent: as for :class:`mrcore.engine.udf.by_value.ValuePickler`.
         skips_jobs: whether to omit jobs and other mrcore objects. The pickle is then unusable, and only the recorded
             objects matter.
     """
 
-    def __init__(self, out: Any, *, skips_jobs: bool = False) -> None:
-        super().__init__(out)
+    def __init__(self, out: Any, sent: dict[str, Any] | None = None, *, skips_jobs: bool = False) -> None:
+        super().__init__(out, sent)
         self._skips_jobs = skips_jobs
         self.objects: dict[int, object] = {}
         self.has_met_job = False

@@ -37,11 +37,12 @@ class ProgramPickler:
 
     Args:
         programs: the programs of all stages, which share their definitions (:mod:`mrcore.engine.udf.definitions`).
-        named: the classes and functions of ``__main__`` that the job's input items refer to by name.
+        named: the classes and functions of ``__main__`` that the job's items and cached elements refer to by name.
 
     Attributes:
         files: the paths of the user modules and job files that this process has loaded.
         has_modules: whether any of them is a module, which workers import afresh.
+        main_names: the qualified names of the classes and functions of ``__main__`` that the workers get.
 
     Raises:
         SerializationError: an attribute or a global cannot be pickled; the error names it.
@@ -61,6 +62,7 @@ class ProgramPickler:
         except Exception as error:
             faulty = next((program for program in programs if not _can_pickle(program)), list(named))
             raise _pickling_error(faulty, "the job", error) from error
+        self.main_names = self._definitions.main_names
         self._shared = pickle.dumps((interpreter_settings(), job_files, module_checksums, self._definitions.pickled), 5)
         self._digest = xxh3_128_digest(self._shared)
 

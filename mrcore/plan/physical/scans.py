@@ -159,6 +159,20 @@ class Stored(Operator, msgspec.Struct, frozen=True):
     # The inputs of the job that wrote the cache, including those of any caches that it read.
     found: tuple[Found, ...] = ()
     columns: tuple[Column, ...] = ()  # the schema, if the parts are column files
+    main_names: tuple[str, ...] = ()  # the classes and functions of __main__ that pickled elements refer to by name
+
+    def main_definitions(self) -> dict[str, object]:
+        """Returns what ``main_names`` mean now, which a job must send to its workers.
+
+        A class that the program has defined again replaces the old one, as it does when the driver loads an element.
+        """
+        if not self.main_names:
+            return {}
+        from mrcore.engine.udf.by_value import DEFINITION_TYPES
+        from mrcore.engine.udf.user_main import lookup_qualified_name
+
+        values = {name: lookup_qualified_name("__main__", name) for name in self.main_names}
+        return {name: value for name, value in values.items() if isinstance(value, DEFINITION_TYPES)}
 
     @property
     def method(self) -> str:

@@ -136,6 +136,7 @@ class Cell(Protocol):
         found: Sequence[Found],
         tmp: bytes,
         columns: tuple[Column, ...],
+        main_names: Sequence[str],
     ) -> None:
         """Takes over the files of a job that is done; see :meth:`mrcore.runtime.cache.CacheCell.fill`."""
 

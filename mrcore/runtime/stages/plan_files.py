@@ -52,11 +52,13 @@ class PlanFiles:
         # Keyed by plan digest, because the iterations of a loop have equal plans. The plan is stored too, since its
         # digest is valid only while it is alive.
         self._written: dict[bytes, tuple[TaskPlan, Code]] = {}
-        self._main_definitions: dict[str, Any] = {}  # the classes and functions of __main__ that items use
+        self._main_definitions: dict[str, Any] = {}  # the classes and functions of __main__ that elements use
         for index, stage in enumerate(steps.graph.stages):
             for number, source in enumerate(stage.sources):
                 if isinstance(source.read, Objects):
                     self._write_items(index, number, source.read)
+                elif isinstance(source.read, Stored):
+                    self._main_definitions |= source.read.main_definitions()
         if has_user_objects(steps.graph):
             self._pickle_user_objects()
         steps.execution.control.meter.expect(expected_input_bytes(steps.sizing))
@@ -78,6 +80,7 @@ class PlanFiles:
 
             self._variables = digests_of_variables([value for program in programs for value in program])
         self._steps.state_notes = StateNotes(self._steps.sizing.slots)
+        self._steps.main_names = self._pickler.main_names
         if self._steps.options.cluster is not None:
             from mrcore.engine.python.libraries import imported_libraries
 

@@ -74,6 +74,7 @@ class StageSteps:
         read: the stages whose output this run needs.
         tokens: by stage, the number of keys that its map tasks found in text shuffled for other stages.
         has_keyed_operators: whether ``process()`` or a join by time has run. Like windows, these can have late rows.
+        main_names: the qualified names of the classes and functions of ``__main__`` that the job's tasks get.
         stage: the index of the most recently started stage.
         executor: runs the tasks.
         numbers: assigns the step numbers.
@@ -106,6 +107,7 @@ class StageSteps:
         self.read = set(range(len(graph.stages)))
         self.tokens: dict[int, int] = {}
         self.has_keyed_operators = False
+        self.main_names: tuple[str, ...] = ()
         self.stage = 0
         self.executor: Executor
         self.numbers: StepNumbers
