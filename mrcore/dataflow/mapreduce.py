@@ -56,6 +56,8 @@ class MapReduce:
 
     A method yields pairs, returns an iterable of them, or returns one pair, as in ``return key, total``. If a returned
     tuple could be either one pair or a sequence of several results, mrcore treats it as a sequence and prints a note.
+    A list of two items can stand for a pair that is shuffled or written, but a returned list is always a sequence of
+    results. If the class has a ``teardown``, ``map`` and ``reduce`` may return None, which gives no pairs.
 
     Attributes:
         combine: the combiner, which partly aggregates the output of ``map`` before the shuffle. It has two forms:
@@ -203,7 +205,6 @@ class MapReduce:
             ...
             ...     def map(self, line, ctx):
             ...         self.longest = max(self.longest, len(line))
-            ...         return []
             ...
             ...     def teardown(self, ctx):
             ...         if ctx.phase == "map":

@@ -8,6 +8,7 @@ function keeps in its object or closure does not carry over to the next task. Gl
 
 from __future__ import annotations
 
+import functools
 import importlib
 from typing import Any, cast
 
@@ -108,6 +109,22 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
             merging=self.merging,
         )
 
+    def compile_map_task(self) -> Program:
+        """Like :meth:`compile`, but the mapper of a class with a ``teardown`` may return None instead of pairs.
+
+        Such a mapper may only accumulate what ``teardown`` emits. :meth:`compile` leaves this out, because stored
+        fingerprints are hashes of its result.
+        """
+        program = self.compile()
+        if program.teardown is None:
+            return program
+        index = len(program.steps) - self.steps_after_hooks - 1
+        if index < 0:  # the class defines map_batches(), which precedes the steps
+            return program._replace(batches=functools.partial(_pairs_or_nothing, program.batches))
+        steps = list(program.steps)
+        steps[index] = "map_record_or_none", steps[index][1]
+        return program._replace(steps=tuple(steps))
+
     def _hooked_index(self) -> int | None:
         """Returns the index of the operator with setup or teardown hooks, or None. A task has at most one."""
         for index, operator in enumerate(self.operators):
@@ -129,6 +146,12 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
             reduce = None if reduce is None else OfOneKey(reduce, fields)
             partitioner = GroupPartitioner(fields, partitioner)
         return Shuffle(aggregate, unwrap(reducer.combine), reduce, reducer.is_ungrouped, partitioner)
+
+
+def _pairs_or_nothing(map_batches: Any, data: object, offsets: object) -> Any:
+    """Calls the ``map_batches`` of a class, and returns an empty list in place of None."""
+    pairs = map_batches(data, offsets)
+    return [] if pairs is None else pairs
 
 
 class EncodedPlan:

@@ -89,7 +89,7 @@ def test_a_mapper_exception_names_the_record_and_the_user_frames(shell, bad, wor
 YIELDING = {  # what is yielded: words of the error
     "None": "not a (key, value) pair: None",
     "1, 2, 3": "not a (key, value) pair: a tuple of 3: (1, 2, 3)",
-    "[1, 2]": "not a (key, value) pair: list: [1, 2]",
+    "[1, 2, 3]": "not a (key, value) pair: a list of 3: [1, 2, 3]",
     "[1], 2": "a key of type list: keys are bytes, str, int, float, bool, None",
     "'1', 2": "a key of type str, but earlier keys were of type int: convert them to one type",
     "(1,), 2": "a key of type tuple[int], but earlier keys were of type int",

@@ -407,7 +407,7 @@ def value_of(pair: Any, key: Any) -> Any:
     Raises:
         TypeError, ValueError: it is not a pair, or its key is not that of the group.
     """
-    if type(pair) is not tuple or len(pair) != 2:
+    if type(pair) not in (tuple, list) or len(pair) != 2:
         raise TypeError(f"combine() yielded {type(pair).__name__}: yield (key, value) pairs")
     if pair[0] != key or type(pair[0]) is not type(key):
         raise ValueError(

@@ -20,7 +20,7 @@ from mrcore.engine.python.user_code import report_second_loop
 from mrcore.engine.value_pickles import dumps
 from mrcore.errors import UserCodeError
 from mrcore.kernels.python.chain import elements_of_group
-from mrcore.kernels.python.codec import State
+from mrcore.kernels.python.codec import State, encode_values
 from mrcore.kernels.python.groups import values_from
 
 TYPE_CHECKING = False
@@ -104,11 +104,23 @@ def _check_combine(shuffle: Shuffle, key: Any, sample: list[Any], ctx: Context) 
         combined_values = combined(values)
         if shuffle.reduce is None:
             return combined_values
-        return list(elements_of_group(shuffle.reduce(key, iter(combined_values), ctx), key, "reduce", None))
+        result = shuffle.reduce(key, iter(combined_values), ctx)
+        if result is None:
+            raise UserCodeError(
+                f"verify cannot test combine(): key {_show(key)}: the combined values depend on how the values are "
+                "divided, and reduce() returned None instead of a result to compare: run the job without verify"
+            )
+        return list(elements_of_group(result, key, "reduce", None))
 
+    halves = [combined(sample[:cut]) + combined(sample[cut:]) for cut in range(1, len(sample))]
+    once = combined(sample)
+    # Identical values need no trial call of reduce, which may add them to a total that teardown emits.
+    encoded_once = encode_values(once, dumps)
+    if all(encode_values(combined(values), dumps) == encoded_once for values in [*halves, once]):
+        return
     expected = reduced(sample)
-    for cut in range(1, len(sample)):
-        split_result = reduced(combined(sample[:cut]) + combined(sample[cut:]))
+    for cut, values in enumerate(halves, 1):
+        split_result = reduced(values)
         if not _same(expected, split_result, exact=True):
             raise _violation_error(
                 "combine() is not associative",
@@ -116,7 +128,6 @@ def _check_combine(shuffle: Shuffle, key: Any, sample: list[Any], ctx: Context) 
                 f"the values {_show(sample)} give {_show(expected)} at once, but {_show(sample[:cut])} and "
                 f"{_show(sample[cut:])} combined separately give {_show(split_result)}",
             )
-    once = combined(sample)
     if not _same(expected, twice := reduced(once), exact=True):
         raise _violation_error(
             "combine() is not associative",

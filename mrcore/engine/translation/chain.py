@@ -129,6 +129,8 @@ class Translation:
         """Emits the instruction that passes the chain's final (key, value) pair to the shuffle."""
         if isinstance(pair, Register) and pair.kind in ("tuple", "other", "none"):
             pair = self._key_and_value(self.program.compute("AS_TUPLE", pair))
+        elif isinstance(pair, Register) and pair.kind == "list":  # the result of split(), which may have two items
+            pair = self._key_and_value(pair)
         if not isinstance(pair, tuple) or len(pair) != 2:
             raise Untranslatable("a result that is not a (key, value) pair")
         key, value = pair

@@ -260,7 +260,7 @@ class Body:
         elif result is not None:
             self._flatten(result)
         elif not self._is_generator:
-            program.add("FALL_BACK")  # let CPython raise the error that None is not iterable
+            program.add("FALL_BACK")  # the interpreted chain refuses None, unless the class has a teardown
         program.add("JUMP", self._end)
 
     def _flatten(self, result: ast.expr) -> None:

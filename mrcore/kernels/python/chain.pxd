@@ -9,6 +9,7 @@ cdef enum:
     FLAT_MAP = 2
     KEY_BY = 3
     MAP_RECORD = 4  # flat_map with a function that also gets the context
+    MAP_RECORD_OR_NONE = 5  # the same, but a result of None gives no elements
 
 
 cdef class Sink:

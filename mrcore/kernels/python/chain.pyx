@@ -11,7 +11,7 @@ from cpython.tuple cimport PyTuple_GET_ITEM
 
 from mrcore.kernels.base cimport _c
 
-STEPS = ("map", "filter", "flat_map", "key_by", "map_record")
+STEPS = ("map", "filter", "flat_map", "key_by", "map_record", "map_record_or_none")
 END = object()
 
 
@@ -83,6 +83,8 @@ cdef class Calls:
     cdef inline int begin_sink(self, size_t level, object element) except -1:
         """Records a call of the sink if the element is ``(key, group values)``; only then can it read the group."""
         if type(element) is tuple and len(<tuple>element) == 2 and (<tuple>element)[1] is self.group:
+            self.begin(level, element)
+        elif type(element) is list and len(<list>element) == 2 and (<list>element)[1] is self.group:
             self.begin(level, element)
         return 0
 
@@ -165,7 +167,10 @@ cdef class Chain:
                     check_flattened_pair(function, element, <tuple>result, self.ctx)
                 return self.drain(result, step + 1, "flat_map")
             else:
-                return self.drain(function(element, self.ctx), step + 1, "map")
+                result = function(element, self.ctx)
+                if result is None and kind == MAP_RECORD_OR_NONE:
+                    return 0
+                return self.drain(result, step + 1, "map")
             if self.calls is not None and kind != MAP:
                 self.calls.forget_last_call()
             step += 1

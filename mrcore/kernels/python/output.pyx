@@ -110,6 +110,8 @@ cdef class Output(Sink):
         """Writes one element. If it pairs a key with a group's value iterator, the values are written as a list."""
         if self.records == self.limit:
             raise self.enough
+        if self.columns == 2 and type(element) is list and len(<list>element) == 2:  # other outputs keep it a list
+            element = tuple(<list>element)
         if type(element) is tuple and len(<tuple>element) == 2:
             value = (<tuple>element)[1]
             if type(value) is Values or type(value) is ValuesIterator:

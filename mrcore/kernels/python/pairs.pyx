@@ -134,7 +134,9 @@ cdef class PairWriter(Sink):
         cdef Py_ssize_t size = 0
         cdef uint8_t[SHORT_UTF8_BYTES] key_buffer
         if type(element) is not tuple or PyTuple_GET_SIZE(element) != 2:
-            raise YieldError(f"not a (key, value) pair: {describe(element)}")
+            if type(element) is not list or len(<list>element) != 2:
+                raise YieldError(f"not a (key, value) pair: {describe(element)}")
+            element = tuple(<list>element)
         key = <object>PyTuple_GET_ITEM(element, 0)
         value = <object>PyTuple_GET_ITEM(element, 1)
         self.pairs += 1
@@ -389,8 +391,8 @@ cdef str describe(object element):
     """Returns the type and shortened repr of an element, for an error message."""
     if element is None:
         return "None"
-    if type(element) is tuple:
-        return f"a tuple of {len(element)}: {short(element)}"
+    if type(element) is tuple or type(element) is list:
+        return f"a {type(element).__name__} of {len(element)}: {short(element)}"
     return f"{type(element).__name__}: {short(element)}"
 
 

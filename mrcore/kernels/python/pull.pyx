@@ -10,7 +10,7 @@ from cpython.pythread cimport PyThread_get_thread_ident
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport int64_t
 from mrcore.kernels.python.chain cimport (
-    FILTER, FLAT_MAP, KEY_BY, MAP, Calls, Sink, check_flattened_pair, iterator
+    FILTER, FLAT_MAP, KEY_BY, MAP, MAP_RECORD_OR_NONE, Calls, Sink, check_flattened_pair, iterator
 )
 
 from contextvars import copy_context
@@ -217,7 +217,8 @@ cdef class Partition:
     cdef object flattened(self, int kind, object function, object element):
         """Calls a ``flat_map`` or ``map_record`` function, and returns an iterator over its result."""
         if kind != FLAT_MAP:
-            return iterator(function(element, self.ctx), "map", self.ctx)
+            result = function(element, self.ctx)
+            return iterator([] if result is None and kind == MAP_RECORD_OR_NONE else result, "map", self.ctx)
         result = _c.PyObject_CallOneArg(function, element)
         if type(result) is tuple and len(<tuple>result) == 2:
             check_flattened_pair(function, element, <tuple>result, self.ctx)

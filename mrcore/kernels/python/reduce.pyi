@@ -36,6 +36,7 @@ class Reducer:
         counted_ones: bool = False,
         is_sum: bool = False,
         group_filter: RecordFilter | None = None,
+        allows_none: bool = False,
     ) -> None: ...
     @property
     def key(self) -> Any: ...

@@ -59,6 +59,7 @@ cdef class Reducer:
         check: if given, ``check(key, values)`` returns the values to pass to ``fold`` or ``reduce``.
         fold: a :class:`Folder`, or a function of the values. Its result replaces the group's values.
         reduce: a generator function ``reduce(key, values, ctx)``.
+        allows_none: whether ``reduce`` may return None, which then gives no elements.
         each: whether the chain receives a separate ``(key, value)`` for every value.
         skip: the names of the groups to skip, or None. ``skipped`` counts them.
         group_filter: omits further groups, by their index among all groups. They count as skipped too.
@@ -83,7 +84,7 @@ cdef class Reducer:
     cdef size_t prefix
     cdef size_t stripped  # the number of prefix bytes that are removed from the output's keys
     cdef object check, fold, reduce, ctx, current, skip
-    cdef bint each, is_sum
+    cdef bint each, is_sum, allows_none
     cdef uint8_t[::1] page
     cdef readonly int64_t skipped
     cdef RecordFilter group_filter
@@ -93,7 +94,7 @@ cdef class Reducer:
                  Output output not None, *, size_t prefix=0, fold=None, reduce=None, ctx=None, bint each=False,
                  skip=None, page=None, bint orders_by_prefix=True, check=None, Calls calls=None,
                  size_t held_bytes_max=0, on_second_loop=None, bint counted_ones=False, bint is_sum=False,
-                 RecordFilter group_filter=None):
+                 RecordFilter group_filter=None, bint allows_none=False):
         self.groups = Groups(blocks, counted_ones)
         self.is_sum = is_sum
         self.groups.held_bytes_max = held_bytes_max
@@ -107,6 +108,7 @@ cdef class Reducer:
         self.folder = fold if isinstance(fold, Folder) else None
         self.fold = fold
         self.reduce = reduce
+        self.allows_none = allows_none
         self.ctx = ctx
         self.each = each
         self.stripped = 0 if orders_by_prefix else prefix
@@ -234,6 +236,8 @@ cdef class Reducer:
     cdef object call_reduce(self):
         """Calls the user's ``reduce`` on the current group, and returns its result, normalized if it is a tuple."""
         result = self.reduce(self.current, self.track_readers(self.values_to_reduce()), self.ctx)
+        if result is None and self.allows_none:
+            return []
         if not isinstance(result, tuple):
             return result
         if self.reads_key is None:

@@ -118,7 +118,7 @@ class MapTask:
     @functools.cached_property
     def program(self) -> Program:
         """The Python functions of the operators."""
-        return self.plan.compile()
+        return self.plan.compile_map_task()
 
     @property
     def first_offset(self) -> int:

@@ -284,6 +284,7 @@ def _reducer(
         counted_ones=grouping.shuffles_all_values,
         is_sum=is_sum and check is None and not fields,
         reduce=unwrap(grouping.reduce),
+        allows_none=grouping.teardown is not None,
         ctx=ctx,
         each=shuffle.each,
         page=page.name,

@@ -309,6 +309,6 @@ def _line_offsets(text: memoryview) -> list[int]:
 
 def _copied(element: Any) -> Any:
     """Returns a shallow copy, because a generator may change an element after it has yielded it."""
-    if type(element) is tuple:
-        return tuple([item.copy() if type(item) in (dict, list) else item for item in element])
-    return element.copy() if type(element) in (dict, list) else element
+    if type(element) in (tuple, list):
+        return type(element)([item.copy() if type(item) in (dict, list) else item for item in element])
+    return element.copy() if type(element) is dict else element

@@ -203,7 +203,7 @@ def test_verify_looks_at_groups_on_their_way(path):
         Taken(path, Shuffle(combine=last), [("a", value) for value in (5, 1, 2, 7)], verify=True)
 
 
-@each("pair", [None, ("a",), ("a", 1, 2), ["a", 1]])
+@each("pair", [None, ("a",), ("a", 1, 2), ["a", 1, 2], "ab"])
 def test_a_combiner_must_yield_pairs(pair):
     with pytest.raises(TypeError, match="yield \\(key, value\\) pairs"):
         value_of(pair, "a")
