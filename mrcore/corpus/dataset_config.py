@@ -3,6 +3,9 @@
 The list is the ``configs`` key of a dataset card, in the file that the library reads in addition to ``README.md``. It
 disables the library's own file discovery, so it reproduces the dataset splits that the library would find (Datasets,
 "Structure your repository"). The library would omit files that belong to no split; here they form the split ``other``.
+
+The library keys its cache by the last name of the directory and by this config, and not by the files' content. So the
+config's ``description`` has a digest of the files' checksums. Otherwise it would serve an earlier output's documents.
 """
 
 from __future__ import annotations
@@ -10,9 +13,13 @@ from __future__ import annotations
 import glob
 import re
 
+from xxhash import xxh3_128_hexdigest
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
+
+    from mrcore.storage.outputs.part_list import FolderPart
 
 _SHARD = r"data/(\w+(?:\.\w+)*)-\d{5}-of-\d{5}[^/]*"
 _PARTITION_FOLDER = r"(?<![^/])[^/=]*=[^/]*/"  # ignored, so that topic=web_dev is not a validation split
@@ -25,14 +32,16 @@ _IN_FOLDER_NAME = r"(?:^|[-._ 0-9/])(?:{})(?:[-._ 0-9][^/]*)?/"
 _IN_FILE_NAME = r"(?:^|[-._ 0-9/])(?:{})[-._ 0-9][^/]*$"
 
 
-def dataset_config(records: Mapping[str, int]) -> bytes:
-    """Returns the dataset card YAML for an output, given the record count of each file by name."""
-    splits = _splits_of(sorted(records))
+def dataset_config(parts: Mapping[str, FolderPart]) -> bytes:
+    """Returns the dataset card YAML for an output, given its files by name."""
+    splits = _splits_of(sorted(parts))
     # The library fails on an empty split and on an empty Parquet file. If all are empty, it is right to fail.
-    nonempty = {split: [name for name in names if records[name]] for split, names in splits.items()}
+    nonempty = {split: [name for name in names if parts[name].records] for split, names in splits.items()}
     if any(nonempty.values()):
         splits = {split: names for split, names in nonempty.items() if names}
-    lines = ["configs:", "- config_name: default", "  data_files:"]
+    checksums = " ".join([parts[name].check for names in splits.values() for name in names])
+    description = f"mrcore output {xxh3_128_hexdigest(checksums.encode())}"
+    lines = ["configs:", "- config_name: default", f"  description: {_quoted(description)}", "  data_files:"]
     for split, names in splits.items():
         paths = ", ".join([_quoted(glob.escape(name)) for name in names])
         lines += [f"  - split: {_quoted(split)}", f"    path: [{paths}]"]

@@ -98,6 +98,7 @@ class Output:
         self._stack = stack
         self._examples: dict[str, list[bytes]] = {}  # the files that make up each decontamination report
         self._records: dict[str, int] = {}  # record counts by file name
+        self._published: dict[str, FolderPart] = {}
         self._single_bytes = 0  # the total size of a single output's pieces
         self._index = index
         self._numbers = itertools.count()
@@ -260,6 +261,7 @@ class Output:
         sink = self.report_sink if is_report and name != DATASET_CONFIG else self._sink
         sink.take(TaskResult(0, path, 0, part.size, 0, part.records, part.check, folder=name, uploaded=uploaded))
         self._records[name] = part.records
+        self._published[name] = part
         self._delivery.bytes += 0 if is_report else part.size
 
     def finish(self) -> int:
@@ -305,4 +307,4 @@ class Output:
                 self._sink.check_free([DATASET_CONFIG])
             except OutputExistsError:  # keep the user's own file
                 return
-        self._write_file(DATASET_CONFIG, [dataset_config({name: self._records[name] for name in self.names})])
+        self._write_file(DATASET_CONFIG, [dataset_config({name: self._published[name] for name in self.names})])

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 from pathlib import Path
 
 import pytest
@@ -9,11 +10,13 @@ from corpus_reference import contents
 
 import mrcore as mr
 from mrcore.corpus.dataset_config import dataset_config
+from mrcore.storage.outputs.part_list import FolderPart
 
 pytestmark = pytest.mark.usefixtures("here")
 INLINE = mr.Inline()
 CONFIG = ".huggingface.yaml"
 HEAD = "configs:\n- config_name: default\n  data_files:\n"
+DESCRIPTION = re.compile(r'  description: "mrcore output [0-9a-f]{32}"\n')
 
 
 def write_texts(files):
@@ -28,7 +31,7 @@ def test_the_files_with_documents_are_listed_and_mrcore_skips_the_list():
     unique = mr.read_jsonl("in").dedup()
     result = unique.write_like("out", report="why", executor=INLINE)
     paths = '"a[[]1].jsonl", "c/\\U0001f600.jsonl"'
-    assert Path("out", CONFIG).read_text() == f'{HEAD}  - split: "train"\n    path: [{paths}]\n'
+    assert DESCRIPTION.sub("", Path("out", CONFIG).read_text()) == f'{HEAD}  - split: "train"\n    path: [{paths}]\n'
     assert CONFIG not in os.listdir("why") and len(result.outputs) == 3
     assert unique.write_like("out", report="why", resume=True, executor=INLINE).outputs == result.outputs
     assert len(mr.read_text("out", all_files=True).collect(INLINE)) == 2
@@ -57,7 +60,29 @@ def test_another_job_removes_the_list_and_that_of_a_user_stays():
 )
 def test_the_splits_are_those_that_the_library_finds_and_no_file_is_left_out(splits):
     wanted = "".join(f'  - split: "{split}"\n    path: {json.dumps(names)}\n' for split, names in splits.items())
-    assert dataset_config({name: 1 for names in splits.values() for name in names}).decode() == HEAD + wanted
+    parts = {name: FolderPart(b"", "", 1, 9, "0" * 16) for names in splits.values() for name in names}
+    assert DESCRIPTION.sub("", dataset_config(parts).decode()) == HEAD + wanted
+
+
+WRITES = {
+    "like": lambda corpus, **options: corpus.dedup().write_like("out", **options),
+    "gzip": lambda corpus, **options: corpus.dedup().write_like("out", compression="gzip", **options),
+    "shuffle": lambda corpus, **options: corpus.shuffle().write_like("out", reducers=2, **options),
+    "partitions": lambda corpus, **options: corpus.dedup().write_like("out", partition_by="topic", **options),
+}
+
+
+@pytest.mark.parametrize("write", WRITES.values(), ids=WRITES)
+def test_the_description_depends_on_the_documents_and_not_on_the_tasks(write):
+    def description_for(last_text, **options):
+        rows = [{"text": f"text {number}", "topic": number % 2} for number in range(3000)]
+        Path("a.jsonl").write_text("".join(json.dumps(row) + "\n" for row in [*rows, {"text": last_text, "topic": 1}]))
+        write(mr.read_jsonl("a.jsonl"), overwrite=True, **options)
+        return DESCRIPTION.search(Path("out", CONFIG).read_text())[0]
+
+    description = description_for("mill", executor=INLINE)
+    assert description_for("mill", executor=mr.Local(workers=2), split="16KiB") == description
+    assert description_for("hill", executor=INLINE) != description
 
 
 @pytest.mark.slow
@@ -75,3 +100,17 @@ def test_load_dataset_sees_the_kept_documents(monkeypatch, form):
         mr.read_jsonl("in").dedup().write_like("out", compression=form, executor=INLINE)
     loaded = datasets.load_dataset("out", split="train", cache_dir=os.path.abspath("cache"))
     assert loaded.to_list() == [{"text": "mill"}, {"text": "river"}]
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore")  # the library's own
+def test_load_dataset_never_serves_an_earlier_output_from_its_cache(monkeypatch):
+    monkeypatch.setenv("HF_HOME", os.path.abspath("hub"))
+    monkeypatch.setenv("HF_HUB_OFFLINE", "1")
+    datasets = pytest.importorskip("datasets")
+    for output, text in ("out", "mill"), ("out", "hill"), ("other/out", "till"):
+        write_texts({"a.jsonl": [text]})
+        os.makedirs("other", exist_ok=True)
+        mr.read_jsonl("in").dedup().write_like(output, overwrite=True, executor=INLINE)
+        loaded = datasets.load_dataset(output, split="train", cache_dir=os.path.abspath("cache"))
+        assert loaded.to_list() == [{"text": text}]
