@@ -250,6 +250,24 @@ static size_t find_comment(mr_csv *csv, const input_text *text, size_t row_start
     return line_end;
 }
 
+/* Like find_fields(), but only the last delimiters of the line are separators; see dialect.from_right. */
+static size_t find_fields_from_right(mr_csv *csv, const input_text *text, size_t row_start, size_t *fields)
+{
+    const uint8_t *newline = memchr(text->at + row_start, '\n', text->len - row_start);
+    if (!newline && !text->final)
+        return UNDECIDED;
+    size_t end = newline ? (size_t)(newline - text->at) : text->len, start = end, delimiters = 0;
+    while (start > row_start && delimiters + 1 < csv->fields)
+        delimiters += text->at[--start] == csv->delimiter;
+    uint32_t *ends = csv->ends + csv->found;
+    for (; start < end; start++)
+        if (text->at[start] == csv->delimiter)
+            *ends++ = (uint32_t)start;
+    *ends = (uint32_t)end;
+    *fields = delimiters + 1;
+    return end;
+}
+
 /* Finds the separators of complete rows byte by byte, starting after offset ends[0]. Returns whether it found a row or
  * an error. */
 static int scan_rows(mr_csv *csv, const input_text *text)
@@ -258,7 +276,13 @@ static int scan_rows(mr_csv *csv, const input_text *text)
     csv->found = 1;
     while (row_start < text->len && row_start < scan_limit) {
         int may_be_comment = csv->dialect.comment && text->at[row_start] == csv->dialect.comment;
-        size_t fields, end = (may_be_comment ? find_comment : find_fields)(csv, text, row_start, &fields);
+        size_t fields, end;
+        if (may_be_comment)
+            end = find_comment(csv, text, row_start, &fields);
+        else if (csv->dialect.from_right)
+            end = find_fields_from_right(csv, text, row_start, &fields);
+        else
+            end = find_fields(csv, text, row_start, &fields);
         if (end >= FAULTY)
             break;
         csv->found += (uint32_t)fields;
@@ -280,6 +304,8 @@ static int scan(mr_csv *csv, const uint8_t *text, size_t len, int final)
     csv->found -= csv->before;
     memmove(csv->ends, csv->ends + csv->before, csv->found * sizeof *csv->ends);
     csv->before = csv->line = csv->line_count = 0;
+    if (csv->dialect.from_right)
+        return scan_rows(csv, &(input_text){text, len, final});
     int has_too_many_fields = csv->found > csv->fields + csv->dialect.trailing;
     size_t scan_size = len - csv->scanned < MR_CSV_SCAN ? len - csv->scanned : MR_CSV_SCAN;
     size_t lanes = scan_size / MR_MASK_LANE, tail_size = scan_size % MR_MASK_LANE;

@@ -57,6 +57,7 @@ typedef struct {
     uint8_t skip_spaces; /* ignore spaces at the start of a field */
     uint8_t keeps_rows;  /* treat a line that starts with the comment byte as a row if it has all fields */
     uint8_t drop_empty;  /* skip rows that consist only of delimiters */
+    uint8_t from_right;  /* split lines from the right, so the first field may contain delimiters; without quotes */
     uint8_t growing;     /* more lines may be appended even to text that is passed as final */
     uint32_t leading;    /* number of fields at the start of each row that must be empty */
     uint32_t trailing;   /* number of extra fields allowed at the end of a row, if they are empty */

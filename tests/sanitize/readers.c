@@ -67,7 +67,7 @@ static uint64_t read_csv(const mr_dispatch *dispatch, const uint8_t *text, size_
     static const uint8_t guessed[FIELDS] = {1, MR_CSV_GUESSED | MR_CSV_GAPS | MR_CSV_SHORTEST | MR_CSV_EXACT, 1, 0};
     static const mr_csv_separators separators[4][FIELDS] = {
         {{0}}, {{0}}, {{0, ' '}, {0, ' '}}, {{'1', '.'}, {'1', '.'}}};
-    const mr_csv_dialect dialects[4] = {{0},
+    const mr_csv_dialect dialects[5] = {{0},
                                         {.lazy_quotes = 1,
                                          .skip_spaces = 1,
                                          .trailing = 2,
@@ -75,16 +75,17 @@ static uint64_t read_csv(const mr_dispatch *dispatch, const uint8_t *text, size_
                                          .keeps_rows = 1,
                                          .header = {(const uint8_t *)"1,2.5,x,y,z", 11}},
                                         {.escape = '2', .comment = '-', .drop_empty = 1},
-                                        {.leading = 1}};
+                                        {.leading = 1},
+                                        {.from_right = 1}};
     batch batch;
     batch_start(&batch);
-    mr_csv csv = {.dialect = dialects[kind % 4],
+    mr_csv csv = {.dialect = dialects[kind % 5],
                   .mask = dispatch->mask,
                   .numbers = dispatch->csv_numbers,
                   .find_ends = dispatch->csv_ends,
                   .delimiter = ',',
                   .quote = '"',
-                  .quotes = 1,
+                  .quotes = !dialects[kind % 5].from_right,
                   .fields = FIELDS,
                   .columns = FIELDS,
                   .field = field,

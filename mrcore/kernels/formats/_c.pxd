@@ -27,6 +27,7 @@ cdef extern from "formats/mr_csv.h" nogil:
         uint8_t skip_spaces
         uint8_t keeps_rows
         uint8_t drop_empty
+        uint8_t from_right
         uint8_t growing
         uint32_t leading
         uint32_t trailing

@@ -37,6 +37,7 @@ class CsvReader(TextReader):
         lazy_quotes: bool = False,
         skip_spaces: bool = False,
         drop_empty: bool = False,
+        from_right: bool = False,
         leading: int = 0,
         trailing: int = 0,
         header: bytes = b"",

@@ -61,7 +61,7 @@ cdef class CsvReader(TextReader):
     def __init__(self, Columns columns not None, uint32_t fields, wanted, guessed=(), *, separators=(),
                  bytes delimiter=b",", bytes quote=b'"', nulls=(), bytes escape=b"", bytes comment=b"",
                  bint keeps_rows=False, bint lazy_quotes=False, bint skip_spaces=False, bint drop_empty=False,
-                 uint32_t leading=0, uint32_t trailing=0, bytes header=b""):
+                 bint from_right=False, uint32_t leading=0, uint32_t trailing=0, bytes header=b""):
         cdef uint32_t column, count = columns.count
         cdef const uint8_t[::1] text
         cdef uint32_t *field
@@ -75,11 +75,13 @@ cdef class CsvReader(TextReader):
             raise ValueError(
                 f"too many leading ({leading}) or trailing ({trailing}) fields for rows of {fields} fields"
             )
+        if from_right and quote:
+            raise ValueError("cannot split lines with quoted fields from the right")
         memset(&self.csv, 0, sizeof(_c.mr_csv))
         self.header = header
         self.csv.dialect = _c.mr_csv_dialect(
-            byte_of(escape), byte_of(comment), lazy_quotes, skip_spaces, keeps_rows, drop_empty, False, leading,
-            trailing, mr_string(<const uint8_t *><const char *>header, len(header)))
+            byte_of(escape), byte_of(comment), lazy_quotes, skip_spaces, keeps_rows, drop_empty, from_right, False,
+            leading, trailing, mr_string(<const uint8_t *><const char *>header, len(header)))
         super().__init__(columns)
         self.nulls = [marker for marker in nulls if marker]
         # One buffer holds the null markers, then each column's field index, flags and separators.

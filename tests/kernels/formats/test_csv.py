@@ -383,3 +383,17 @@ def test_a_comment_with_many_delimiters_may_cross_the_end_of_a_scan(before):
     text = b"x" * (before - 3) + b",y\n#" + b"," * (2 * SCAN) + b"\na,b\n"
     rows, fault = read(text + b"c,d\n" * 20_000, ("binary", "binary"), comment=b"#")
     assert (len(rows), rows[1], fault) == (20_002, (b"a", b"b"), "")
+
+
+@given(st.lists(PIECES, max_size=40).map(b"".join), st.integers(1, 4), st.sampled_from([0, 1, 70, 200]))
+def test_lines_are_split_from_the_right_as_rsplit_splits_them(text, fields, window):
+    lines = [line + b"," * fields for line in text.replace(b"\r", b"").split(b"\n")]
+    rows = [tuple(value or None for value in line.rsplit(b",", fields - 1)) for line in lines]
+    assert read(b"\n".join(lines), ("binary",) * fields, window, quote=b"", from_right=True) == (rows, "")
+
+
+@pytest.mark.parametrize("size", [0, 1, 63, 64, 65, SCAN - 1, SCAN, SCAN + 1, 3 * SCAN])
+def test_the_first_field_takes_any_number_of_delimiters_from_the_right(size):
+    text = b"a%s,1\n" % (b"," * size) + b"x,2\ny\n"
+    rows = [("a" + "," * size, 1), ("x", 2)]
+    assert read(text, ("string", "int"), quote=b"", from_right=True) == (rows, "few fields")
