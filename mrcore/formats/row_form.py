@@ -194,6 +194,13 @@ class Csv(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag=
         return bool(self.escape or self.comment or self.lazy_quotes)
 
 
+class PairLines(Csv, frozen=True, array_like=True, omit_defaults=True, tag="pairs"):
+    """The dialect of the pairs, counts and indexes that mrcore writes: each line is a row, and nothing is quoted.
+
+    Lines are split from the right, because the keys of counts may contain TABs.
+    """
+
+
 class JsonLines(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag="jsonl"):
     """The read options of files with one JSON object per line.
 
@@ -297,7 +304,7 @@ class ColumnFiles(msgspec.Struct, frozen=True, array_like=True, tag="columns"):
 
 
 ColumnarForm = Parquet | Arrow | NamedColumnar
-RowForm = Csv | JsonLines | ColumnarForm | TableFile | ColumnFiles | TextLines
+RowForm = Csv | PairLines | JsonLines | ColumnarForm | TableFile | ColumnFiles | TextLines
 
 
 def columnar_form(
@@ -333,6 +340,8 @@ def file_format(form: RowForm) -> FileFormat:
     """Returns the file format that the read options of an input belong to."""
     if isinstance(form, TextLines):
         return FileFormat("text", "text", (), "text")
+    if isinstance(form, PairLines):
+        return FORMATS["csv"]
     return FORMATS[form.name if isinstance(form, NamedColumnar) else str(form.__struct_config__.tag)]
 
 

@@ -108,4 +108,9 @@ def _format_of(source: Input, check_start: StartCheck | None = None) -> str:
         start = read_up_to(read, _START_BYTES)
     if check_start is not None:
         check_start(source.path, start)
-    return "jsonl" if re.match(_JSON, start) else "csv"
+    is_json = re.match(_JSON, start) is not None
+    if is_json and b"\t" in start:  # the key of a pair may begin like JSON
+        from mrcore.formats.discovery.pair_parts import are_pair_parts
+
+        is_json = not are_pair_parts([source])
+    return "jsonl" if is_json else "csv"

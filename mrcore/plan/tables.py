@@ -12,7 +12,16 @@ from mrcore.formats.discovery.content import check_rows_are_text
 from mrcore.formats.discovery.growing import without_incomplete_lines
 from mrcore.formats.discovery.inputs import EXPANSION, find_inputs, sampled
 from mrcore.formats.discovery.paths import options_of, with_options_of
-from mrcore.formats.row_form import Column, ColumnarForm, JsonLines, Parquet, StoredType, file_format, open_columnar
+from mrcore.formats.row_form import (
+    Column,
+    ColumnarForm,
+    JsonLines,
+    PairLines,
+    Parquet,
+    StoredType,
+    file_format,
+    open_columnar,
+)
 from mrcore.plan.nodes import Table
 from mrcore.storage.inputs.mapped import STDIN, open_input
 from mrcore.storage.inputs.remote_files import split_host_path
@@ -78,6 +87,9 @@ def csv_table(
     form = find_dialect(inputs, form, options, declared_types, may_grow=may_grow)
     if options.header is False and form.names is None:  # all files are empty
         form = msgspec.structs.replace(form, names=())
+    if isinstance(form, PairLines) and options.header is None and len(declared_columns) == len(form.names or ()):
+        names = tuple([column.name for column in declared_columns])  # the schema names the key and the value
+        form = msgspec.structs.replace(form, names=names) if {*names}.isdisjoint(form.names or ()) else form
     partition_columns = _partition_columns(paths, inputs, types, declared_columns)
     file_types = {name: kind for name, kind in types.items() if name not in partition_columns}
     file_columns = declared_columns or find_columns(

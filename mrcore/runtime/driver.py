@@ -31,7 +31,7 @@ from mrcore.executors.job_events import Planned
 from mrcore.formats.discovery.growing import IncompleteLineError, Snapshots
 from mrcore.formats.discovery.inputs import Found
 from mrcore.formats.discovery.paths import messages_of
-from mrcore.plan.physical.describe import describe, describe_folders, describe_inputs
+from mrcore.plan.physical.describe import describe, describe_folders, describe_inputs, describe_pairs
 from mrcore.plan.physical.outputs import Records
 from mrcore.plan.physical.scans import Files, Stored, Text
 from mrcore.plan.physical.sizing import LEGACY, size_for_cluster, size_graph
@@ -250,7 +250,11 @@ def _run_job_once(
                 note(finding.text())
         # Commit the outputs together with their descriptions and counters.
         descriptions = [
-            describe(graph) | {"reducers": part_counts[end]} | describe_folders(graph.stages[end]) for end in graph.ends
+            describe(graph)
+            | {"reducers": part_counts[end]}
+            | describe_folders(graph.stages[end])
+            | describe_pairs(graph, graph.stages[end])
+            for end in graph.ends
         ]
         skipped = skipped_of(steps.counters.left_out, counters[0].get("records_skipped", 0))
         refusals = _share_refusals(sinks, options, skipped)

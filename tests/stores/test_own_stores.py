@@ -82,3 +82,18 @@ def test_an_unknown_scheme_is_refused(shell, url):
 def test_schemes_for_local_files_are_refused(shell, scheme):
     shell.write("a.txt", b"a")
     assert shell.run("wordcount", f"{scheme}://./a.txt" if scheme == "file" else f"{scheme}://x/a.txt").failed(2, "URL")
+
+
+def test_pairs_in_a_store_are_read_back_whole(shell, bucket):
+    shell.write("bucket/in/words.txt", b'"a b" <html name\n')
+    program = """
+import os
+import mrcore as mr
+from folder_store import FolderStore
+mr.register_store("mine", FolderStore)
+mr.configure_store("mine://", options={"top": os.getcwd()})
+mr.read_text("bucket/in/words.txt").words().count().write_tsv("mine://bucket/out", reducers=3, compression="gzip")
+for path in "mine://bucket/out/", "mine://bucket/out/part-*":
+    print(sorted(row["c1"] for row in mr.read_files(path).collect()))
+"""
+    assert python(shell, program) == """['"a', '<html', 'b"', 'name']\n""" * 2

@@ -22,7 +22,7 @@ from mrcore.formats.codecs.decompression import CR_LINES
 from mrcore.formats.csv.csv_header import Split, header_in, offset_after_lines, reader_of, sep_line
 from mrcore.formats.csv.csv_layout import Layout, find_delimiter, find_layout
 from mrcore.formats.csv.csv_records import first_lines
-from mrcore.formats.row_form import BOM, Csv
+from mrcore.formats.row_form import BOM, Csv, PairLines
 from mrcore.kernels.values.columns import Columns
 
 TYPE_CHECKING = False
@@ -216,6 +216,24 @@ def detect_part_file_dialect(form: Csv, options: CsvOptions, texts: Sequence[Tex
     if options.header is False and form.names is None:
         form = msgspec.structs.replace(form, names=_numbered(form, _lines_of(texts[0], 0, form)))
     return form
+
+
+def pair_dialect(form: Csv, texts: Sequence[Text], *, may_grow: bool) -> Csv:
+    """Returns the dialect of mrcore's own pairs, counts and indexes.
+
+    There are two columns, unless all sampled keys contain the same number of TABs, as counted lines of TSV do.
+    """
+    first_line = texts[0].head.partition(b"\n")[0].decode(errors="replace") if texts else "\t"
+    form = with_detected(msgspec.structs.replace(form, is_tolerant=True), delimiter="\t", quote="")
+    if form.names is None:
+        tabs = first_line.count("\t")
+        lines = (line for text in texts for line in text.head.split(b"\n")[:-1])
+        has_more_fields = tabs > 1 and all(line.count(b"\t") == tabs for line in lines)
+        form = with_detected(form, names=numbered_names(tabs + 1 if has_more_fields else 2))
+    if not may_grow:
+        return PairLines(*msgspec.structs.astuple(form))
+    # A stream stores a plain dialect. As in detect(), it may have started with the first row as its header.
+    return msgspec.structs.replace(form, header=tuple(first_line.rsplit("\t", len(form.names or ()) - 1)))
 
 
 def _lines_of(text: Text, start: int, form: Csv) -> list[str]:

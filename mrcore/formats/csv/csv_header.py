@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BadRecordError, shown
 from mrcore.formats.json.json_text import field_text
-from mrcore.formats.row_form import BOM
+from mrcore.formats.row_form import BOM, PairLines
 from mrcore.kernels.formats.csv import CsvReader
 from mrcore.storage.inputs.remote_files import read_at
 
@@ -109,6 +109,7 @@ def reader_of(
         lazy_quotes=form.lazy_quotes,
         skip_spaces=form.skip_spaces,
         drop_empty=form.drop_empty_rows,
+        from_right=isinstance(form, PairLines),
         leading=header.leading,
         trailing=form.trailing,
         header=header.line if form.repeats_header else b"",
@@ -152,6 +153,8 @@ def header_in(head: bytes, path: bytes, form: Csv, *, is_whole: bool) -> Header 
 
     Raises the same errors as :func:`read_header`.
     """
+    if isinstance(form, PairLines) and not form.skip_lines:  # even a byte order mark belongs to the first key
+        return Header(form.names or (), 0)
     if form.implied_header:
         return _own_or_implied(head, path, form, is_whole=is_whole)
     if encoding := utf_16(head):

@@ -25,6 +25,7 @@ from mrcore.formats.csv.csv_dialect import (
     detect_part_file_dialect,
     layout_of,
     numbered_names,
+    pair_dialect,
     show_dialect,
     with_detected,
 )
@@ -40,14 +41,14 @@ from mrcore.formats.csv.csv_separators import (
 )
 from mrcore.formats.discovery.epoch_folders import epochs_of
 from mrcore.formats.discovery.inputs import OUTPUT_MANIFEST, sampled
-from mrcore.formats.row_form import BOM, Column
+from mrcore.formats.row_form import BOM, Column, PairLines
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import open_input, show_input
 from mrcore.storage.inputs.remote_files import read_at, sidecar_file_exists
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Collection, Iterator, Mapping, Sequence
 
     from mrcore.formats.discovery.inputs import Input
     from mrcore.formats.row_form import Csv
@@ -60,7 +61,7 @@ COLUMNS_MAX = 100_000
 _JSON = rb'(?:\[\s*)?\{\s*"(?:[^"\\\n]|\\.)*"\s*:'
 _HTTP_ERROR = rb"(?i)(?:[45]\d\d:? )?(?:(?:entry |page )?not found|forbidden|unauthorized|access denied|bad gateway)\.?"
 # Matches the manifest of an output of counts, pairs or lines, which has neither a header nor quotes.
-_NON_TABULAR_MANIFEST = rb'"verb": "(?:wordcount|ngrams|index|sort)"|"types": \['
+_NON_TABULAR_MANIFEST = rb'"verb": "(?:wordcount|ngrams|index|sort|streaming)"|"content": "pairs"|"types": \['
 _MANIFEST_HEAD_BYTES = 16 << 10  # enough for the job description and the first part
 # The bytes sampled to detect spaces after delimiters.
 _SPACED_BYTES = 16 << 10
@@ -85,6 +86,12 @@ def _find_dialect(
     inputs: Sequence[Input], form: Csv, options: CsvOptions, types: Mapping[str, str], *, may_grow: bool
 ) -> Csv:
     """Samples the first non-empty files by name, detects their dialect and number separators, and prints notes."""
+    if options.header is not True and (texts_of_pairs := _texts_of_pairs(inputs, form, types)) is not None:
+        if _allows_pair_dialect(options):
+            form = pair_dialect(form, texts_of_pairs, may_grow=may_grow)
+            return _with_separators(inputs, form, options, texts_of_pairs, types)
+        if options.header is None and not may_grow:
+            options = options._replace(header=False)
     if (
         options.detect
         and not may_grow
@@ -119,14 +126,77 @@ def _find_dialect(
             _check_is_csv(sample)
     detection = detect(form, options, texts, types)
     form = detection.form
-    if options.decimal is None and not form.thousands:
-        separators = find_separators(form, texts, types, has_thousands=options.thousands is None)
-    else:
-        separators = find_addresses(form, texts, types)
+    separators = _separators_of(form, options, texts, types)
     place = show_input(detection.text.path) + (" and others" if len(inputs) > 1 else "")
     for remark in (*_detection_notes(detection, options, separators), *_ambiguity_notes(detection, options)):
         note(f"{place}: {remark}")
     return with_detected(form, separators=tuple((separators.of_numbers | separators.of_others).items()))
+
+
+def _separators_of(form: Csv, options: CsvOptions, texts: Sequence[Text], types: Mapping[str, str]) -> Separators:
+    """Detects the separators of the numbers in each column, as far as the user has left them open."""
+    if options.decimal is None and not form.thousands:
+        return find_separators(form, texts, types, has_thousands=options.thousands is None)
+    return find_addresses(form, texts, types)
+
+
+def _with_separators(
+    inputs: Sequence[Input], form: Csv, options: CsvOptions, texts: Sequence[Text], types: Mapping[str, str]
+) -> Csv:
+    """Returns the dialect with the detected separators of numbers, and prints a note if there are any."""
+    separators = _separators_of(form, options, texts, types)
+    if separators.of_numbers:
+        detected = show_separators(separators.of_numbers)
+        note(f"{show_input(inputs[0].path)}: detected {detected}: --type COLUMN=string reads a column as text")
+    return with_detected(form, separators=tuple((separators.of_numbers | separators.of_others).items()))
+
+
+def _texts_of_pairs(inputs: Sequence[Input], form: Csv, declared_names: Collection[str]) -> list[Text] | None:
+    """Samples the first non-empty files if the inputs are mrcore's own pairs, which have no header. Else returns None.
+
+    A job may emit a header as its first pair. It counts as one if it names the columns that the user declared.
+    """
+    sources = sorted(sampled(inputs, from_start=True), key=lambda source: source.path)
+    if not sources or not all(os.path.basename(source.path).startswith(b"part-") for source in sources):
+        return None
+    from mrcore.formats.discovery.pair_parts import are_pair_parts
+
+    if not are_pair_parts(sources, _has_only_counts):
+        return None
+    texts = list[Text]()
+    for source in sources:
+        with open_head(source, SAMPLE_BYTES, form.encoding) as text, reading(source.path):
+            if head := read_at(text.fd, min(SAMPLE_BYTES, text.size), 0):
+                texts.append(Text(source.path, head, text.is_whole and len(head) == text.size))
+        if len(texts) == DIALECT_FILES_MAX:
+            break
+    fields = texts[0].head.partition(b"\n")[0].decode(errors="replace").split("\t") if texts else []
+    # A declared name may also be that of a partition directory.
+    own_names = {name for name in declared_names if os.fsencode(f"{name}=") not in sources[0].path}
+    own_names -= {*numbered_names(len(fields))}
+    has_header = form.names is None and bool(own_names) and own_names <= {*fields}
+    return None if has_header else texts
+
+
+def _has_only_counts(source: Input, records: int) -> bool:
+    """Whether a part begins with a key and a count, and has only one line for each record, and therefore no header."""
+    from mrcore.formats.json.json_documents import read_up_to
+
+    with open_start(source, HEADER_BYTES) as read, reading(source.path):
+        text = read_up_to(read, HEADER_BYTES)
+        if not re.match(rb"[^\n]*\t\d+\n", text):
+            return False
+        lines = 0
+        while text and lines <= records:
+            lines += text.count(b"\n")
+            text = read_up_to(read, HEADER_BYTES)
+    return lines == records
+
+
+def _allows_pair_dialect(options: CsvOptions) -> bool:
+    """Whether the user's options split the lines of pairs as they were written: at TABs, and without quotes."""
+    has_quotes = bool(options.quote or options.escape or options.lazy_quotes)
+    return options.detect and options.delimiter in (None, "\t") and not has_quotes
 
 
 def with_later_decimal_commas(inputs: Sequence[Input], form: Csv, columns: Sequence[Column]) -> Csv:
@@ -380,7 +450,7 @@ def _find_columns(
             if source.path in sampled_paths:
                 head = read_at(text.fd, min(header.end + SAMPLE_BYTES, text.size), 0)
                 is_whole = text.is_whole and len(head) == text.size
-                if len(inputs) > 1:
+                if len(inputs) > 1 and not isinstance(form, PairLines):
                     _check_first_lines(Text(source.path, head, is_whole), header, form)
                 if infers_all and not is_whole:
                     is_whole = _read_all(sample, source, form, header)

@@ -490,6 +490,11 @@ class _InputCollector:
                 head = read_at(fd, HEAD_BYTES, 0)
         reader = self._paths.reader
         content = "" if reader == "copy" else content_of(path, head, is_text=reader == "text")
+        if reader == "table" and content not in ("", *TABLES):
+            from mrcore.formats.discovery.pair_parts import are_pair_parts
+
+            if are_pair_parts([source]):  # a counted word may begin like HTML or XML
+                return source._replace(raw=True)
         is_declared_utf16 = content.startswith("UTF-16") and self._paths.decoding.startswith("utf-16")
         if content and not is_declared_utf16:
             return source._replace(content=content, raw=reader == "text")

@@ -49,6 +49,15 @@ def describe_folders(stage: Stage) -> dict[str, object]:
     return {"partition_by": entries} if entries else {}
 
 
+def describe_pairs(graph: StageGraph, stage: Stage) -> dict[str, object]:
+    """Returns the manifest entry that says that a stage writes pairs, or ``{}`` if it does not, or that is evident.
+
+    It is evident from the verb of a job with one stage, and from the types of the parts that Python writes.
+    """
+    is_native_pairs = stage.lines is not None and stage.lines.format == "tsv" and stage.parser is not None
+    return {"content": "pairs"} if is_native_pairs and len(graph.stages) > 1 else {}
+
+
 # ---- operators
 
 OPERATORS_MAX = 8  # a longer list of operators is abbreviated
