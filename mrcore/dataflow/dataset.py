@@ -54,6 +54,7 @@ from mrcore.plan.properties import (
     has_groups,
     has_numbers,
     is_materialized_text,
+    may_have_rows,
     producer_of,
     schema_of,
 )
@@ -440,6 +441,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def filter(self, function: Any = True, *conditions: Any, **constraints: Any) -> Dataset[Any]:
         """Keeps the rows for which all conditions are true, or the elements for which ``function(element)`` is true.
 
+        With a condition, text and pairs become rows, as in :meth:`tail`. A function leaves the elements as they are.
+
         Use :meth:`map` rather than a filter function to modify rows. If a filter function does modify them, these rules
         apply:
 
@@ -623,7 +626,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Pipes each partition through a program, one element per line. Its output lines become the new elements.
 
         Elements are bytes, str, numbers, or tuples of these, whose fields are joined by TAB. The output lines are bytes
-        if the first input element (or its first field) is bytes, and str otherwise.
+        if the first input element (or its first field) is bytes, and str otherwise. Text that a row method has turned
+        into rows is passed as text, as in :meth:`write_text`.
 
         Partitions are defined as for :meth:`map_partitions`, and the program is not started for an empty partition.
 
@@ -702,6 +706,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def head(self, n: int = 5) -> Dataset[T_co]:
         """Keeps the first ``n`` elements, as :meth:`limit` does; if ``n`` is negative, all rows but the last ``-n``.
 
+        With a negative ``n``, text and pairs become rows, as in :meth:`tail`, although the annotation cannot say so.
+
         Example:
             >>> sales = mr.read_csv("sales.csv")
             >>> sales.head(2).show()
@@ -741,7 +747,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             raise UsageError(f"pipe() needs a function: for a command, write pipe_through({function!r})")
         return require_function("pipe", function)(self, *arguments, **keywords)  # type: ignore[no-any-return]
 
-    def sample(self, fraction: float | None = None, seed: int = 0, *, n: int | None = None) -> Dataset[T_co]:
+    @overload
+    def sample(self, fraction: None = None, seed: int = 0, *, n: int) -> Dataset[dict[str, Any]]: ...
+    @overload
+    def sample(self, fraction: int, seed: int = 0) -> Dataset[Any]: ...
+    @overload
+    def sample(self, fraction: float, seed: int = 0) -> Dataset[T_co]: ...
+    def sample(self, fraction: float | None = None, seed: int = 0, *, n: int | None = None) -> Dataset[Any]:
         """Keeps each element independently with probability ``fraction`` (Bernoulli sampling), preserving their order.
 
         The sample is reproducible. Whether an element is kept depends only on the seed, its file's name and its
@@ -751,8 +763,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         Args:
             fraction: the probability, from 0 to 1. An int greater than 1 is interpreted as ``n``.
             seed: a different seed gives a different sample.
-            n: keep this many rows, in random order, instead of a fraction. The job first writes the rows to a temporary
-                file.
+            n: keep this many rows, in random order, instead of a fraction. Text and pairs become rows, as in
+                :meth:`tail`. The job first writes the rows to a temporary file.
 
         Raises:
             UsageError: ``fraction`` is out of range, or ``seed`` is not an integer.
@@ -1525,7 +1537,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         column_checks.check_column(name, None if fields is None else column_checks.types_of(fields), is_key=True)
         return rows._transform(nodes.Apply, "flat_map", ColumnOf(name))
 
-    def where(self, condition: Expr | Callable[[Any], object]) -> Dataset[T_co]:
+    @overload
+    def where(self, condition: Callable[[T_co], object]) -> Dataset[T_co]: ...
+    @overload
+    def where(self, condition: Expr) -> Dataset[dict[str, Any]]: ...
+    def where(self, condition: Expr | Callable[[Any], object]) -> Dataset[Any]:
         """Keeps the elements that satisfy one condition or function, as :meth:`filter` does.
 
         Example:
@@ -1734,6 +1750,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def tail(self, n: int = 5) -> Dataset[dict[str, Any]]:
         """Keeps the last ``n`` rows, as :meth:`slice` does; if ``n`` is negative, all but the first ``-n``.
 
+        Like every row method, it turns text and pairs into rows, so later functions and :meth:`collect` get dicts such
+        as ``{"line": "text"}``. :meth:`write_text` still writes such rows as text.
+
         Example:
             >>> sales = mr.read_csv("sales.csv")
             >>> sales.tail(1).collect()
@@ -1767,7 +1786,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         return every_nth(self._rows(), n, offset)
 
-    def top_k(self, k: int, *, by: Any, reverse: bool | Sequence[bool] = False) -> Dataset[dict[str, Any]]:
+    @overload
+    def top_k(self, k: int, *, by: Callable[[T_co], Any], reverse: bool = False) -> Dataset[T_co]: ...
+    @overload
+    def top_k(self, k: int, *, by: Any, reverse: bool | Sequence[bool] = False) -> Dataset[dict[str, Any]]: ...
+    def top_k(self, k: int, *, by: Any, reverse: bool | Sequence[bool] = False) -> Dataset[Any]:
         """Keeps the ``k`` rows with the largest values of ``by``, largest first; with ``reverse``, the smallest.
 
         If ``by`` is a function, this is the same as :meth:`top` with a key, and works on any elements.
@@ -1787,7 +1810,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             return self._first_by_key("top_k", k, by, descending=descending)
         return self._rows().sort(by=by, descending=descending, nulls_last=True).limit(k)
 
-    def bottom_k(self, k: int, *, by: Any, reverse: bool | Sequence[bool] = False) -> Dataset[dict[str, Any]]:
+    @overload
+    def bottom_k(self, k: int, *, by: Callable[[T_co], Any], reverse: bool = False) -> Dataset[T_co]: ...
+    @overload
+    def bottom_k(self, k: int, *, by: Any, reverse: bool | Sequence[bool] = False) -> Dataset[dict[str, Any]]: ...
+    def bottom_k(self, k: int, *, by: Any, reverse: bool | Sequence[bool] = False) -> Dataset[Any]:
         """Keeps the ``k`` rows with the smallest values of ``by``, smallest first. Nulls come last.
 
         Example:
@@ -1936,9 +1963,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         return self._rows()._transform(with_row_index, name, offset)
 
-    def sort_by(
-        self, *columns: str | Callable[[T_co], Any], descending: bool | Sequence[bool] = False
-    ) -> Dataset[T_co]:
+    @overload
+    def sort_by(self, *columns: str, descending: bool | Sequence[bool] = False) -> Dataset[dict[str, Any]]: ...
+    @overload
+    def sort_by(self, *columns: Callable[[T_co], Any], descending: bool | Sequence[bool] = False) -> Dataset[T_co]: ...
+    def sort_by(self, *columns: str | Callable[[T_co], Any], descending: bool | Sequence[bool] = False) -> Dataset[Any]:
         """Sorts rows by columns as :meth:`sort` does, except that null is the smallest value in both directions.
 
         Args:
@@ -3315,6 +3344,18 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     @overload
     def write_text(
+        self: Dataset[dict[str, Any]],
+        path: Path,
+        *,
+        split: int | str | None = None,
+        executor: Executor | None = None,
+        workers: int | None = None,
+        memory: int | str | None = None,
+        run: Literal[True] = True,
+        **how: Unpack[Written],
+    ) -> Result[Any]: ...
+    @overload
+    def write_text(
         self,
         path: Path,
         *,
@@ -3345,14 +3386,21 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         memory: int | str | None = None,
         run: bool = True,
         compression: str = "auto",
-    ) -> Result[T_co] | Sink:
+    ) -> Result[Any] | Sink:
         r"""Writes each element as a line. Arguments, result and errors are those of :meth:`write_tsv`.
+
+        Row methods, such as :meth:`tail`, turn lines, words and the values of :meth:`field` into rows. While these have
+        one column, with that text or with text computed from it, they are written as text, and null as an empty line.
+        Other rows are written as the ``repr`` of a dict, with a note.
 
         Example:
             >>> from pathlib import Path
             >>> result = mr.from_items(["one", "two"]).map(str.upper).write_text("shouted.txt")
             >>> Path("shouted.txt").read_text()
             'ONE\nTWO\n'
+            >>> result = mr.read_text("shouted.txt").tail(1).write_text("last.txt")
+            >>> Path("last.txt").read_text()
+            'TWO\n'
         """
         executor = with_limits(executor, workers, memory, run=run)
         sink = self._sink("write_text", "text", path, WriteOptions(reducers, single, overwrite, resume, compression))
@@ -4186,8 +4234,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 form = "tabs"  # tab-separated rows
             else:
                 form = target.format or "tabs"
+        elements = self._plan
+        if form == "text" and may_have_rows(elements):
+            from mrcore.plan.row_lines import for_write_text
+
+            elements, columns = for_write_text(elements)
         end = write_of(
-            self._plan,
+            elements,
             form,
             columns or (),
             single=target.single,

@@ -15,7 +15,7 @@ Start with ``nodes``, which defines the logical plan. The other modules, by topi
 - Input sampling: ``text_samples``, ``columnar_samples``, ``message_samples``, ``sparse_columns``.
 - Row operators: ``joins``, ``unions``, ``analytic``, ``lists``, ``computed_columns``, ``row_batches``, ``row_index``,
   ``partition_wise``.
-- Text: ``text_rows``, ``word_rows``, ``key_checks``, ``stop_words``, ``counted_top``.
+- Text: ``text_rows``, ``word_rows``, ``row_lines``, ``key_checks``, ``stop_words``, ``counted_top``.
 - Event time: ``clocks``, ``keyed``, ``late_rows``.
 - Sinks: ``writes``, ``folder_writes``, ``typed_outputs``.
 - Estimates: ``cardinality``, ``selectivity``, ``table_statistics``.

@@ -217,6 +217,7 @@ def _show_function(node: nodes.Apply) -> str:
 def _show_own_function(node: nodes.Apply) -> str:
     """Returns the API call that added a built-in function to the plan, or "" if the function is not recognized."""
     from mrcore.engine.functions.decoded import FileContent, Record
+    from mrcore.engine.functions.implied_rows import TextOfRow
     from mrcore.engine.functions.pair_functions import MapValues, checked_key, checked_value
     from mrcore.engine.functions.row_functions import ColumnOf
     from mrcore.engine.functions.row_makers import RowMaker
@@ -224,7 +225,7 @@ def _show_own_function(node: nodes.Apply) -> str:
     if isinstance(node.code, ColumnOf):
         return f"field({node.code.name!r})"
     is_command = getattr(node.code, "step", None) == "pipe_through"  # not isinstance(), which would import subprocess
-    if is_command or isinstance(node.code, RowMaker | MapValues | Record | FileContent):
+    if is_command or isinstance(node.code, RowMaker | TextOfRow | MapValues | Record | FileContent):
         return repr(node.code)
     if node.code is checked_key or node.code is checked_value:
         return "keys()" if node.code is checked_key else "values()"

@@ -266,6 +266,10 @@ class SelectRemaining(Select, frozen=True, eq=False):
     """A projection that lists the remaining input columns, where the user named only those to drop or rename."""
 
 
+class SelectValues(Select, frozen=True, eq=False):
+    """A projection that stands for the values of ``field()``, which a row method has converted to rows."""
+
+
 class SelectWithFields(Select, frozen=True, eq=False):
     """A projection that keeps columns unchanged, including their nested fields. Only rewrites insert it."""
 
@@ -774,7 +778,7 @@ class Write(End, frozen=True, eq=False):
     format: str = "tsv"  # tsv: key TAB value; text: each element; jsonl: each as JSON; others: rows
     single: bool = False
     partitions: int | None = None
-    columns: tuple[Column, ...] = ()  # the schema of the files; empty if unknown, as it may be for JSON
+    columns: tuple[Column, ...] = ()  # the files' schema, if known; for text, the column with the lines, if any
     folders: tuple[Column, ...] = ()  # Hive partition columns; the rows arrive sorted by them
     text: TextOptions | None = None  # compression, and escaping of formulas
 

@@ -157,6 +157,13 @@ def schema_of(node: Node) -> Schema | None:
     return infer_schema(node, [schema_of(rows) for rows in inputs])
 
 
+def may_have_rows(node: Node) -> bool:
+    """Whether the plan may show that some elements are rows, even if these have no common schema."""
+    producer = producer_of(node)
+    is_implied = isinstance(producer, nodes.Apply) and hasattr(producer.code, "is_implied")
+    return schema_of(node) is not None or isinstance(producer, nodes.Union) or is_implied
+
+
 @nodes.cached_in_nodes()
 def has_all_columns(node: Node) -> bool:
     """Whether the schema lists every column of the rows. JSON may have more keys after the sampled first MiB."""

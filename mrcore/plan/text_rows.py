@@ -53,7 +53,7 @@ def _as_native_rows(plan: Node) -> Node | None:
     if isinstance(plan, nodes.Apply) and isinstance(plan.code, ColumnOf) and schema_of(plan.input) is not None:
         value = Col(plan.code.name)
         non_null_rows = nodes.Where(plan.input, Call("not", (Call("is_null", (value,)),)))
-        return nodes.Select(non_null_rows, ((value.name, value),))
+        return nodes.SelectValues(non_null_rows, ((value.name, value),))
     if not isinstance(plan, nodes.Tokens) or plan.keys.tokenizer == "lines" or plan.keys.cross_lines:
         return None
     is_read = isinstance(plan.input, nodes.Scan) or isinstance(getattr(plan.input, "code", None), ColumnOf)

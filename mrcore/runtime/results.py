@@ -197,7 +197,7 @@ def readers_of(stage: Stage, types: Iterable[tuple[str | None, ...]]) -> tuple[R
         return tuple(functools.partial(_read_native, stage) for _ in types)
     if stage.lines is not None and stage.lines.table is not None:
         return tuple(functools.partial(_read_table, stage.lines.table) for _ in types)
-    if stage.lines is not None and stage.lines.columns:
+    if stage.lines is not None and stage.lines.columns and not stage.lines.is_of_column:
         delimiter = "\t" if stage.lines.format == "tabs" else ","
         return tuple(functools.partial(_read_rows, stage.lines.columns, delimiter) for _ in types)
     if stage.parser is not None:

@@ -20,7 +20,7 @@ NOT_STRICT = ["--allow-untyped-defs", "--allow-untyped-calls", "--allow-incomple
 
 TYPES = """
 from collections.abc import Iterable
-from typing import assert_type
+from typing import Any, assert_type
 
 import mrcore as mr
 from mrcore.cluster import GCounter, ORMap, ORSet, Replica
@@ -35,6 +35,12 @@ assert_type(text.map(len).distinct().take(3), list[int])
 assert_type(lines.words().index(), mr.Dataset[tuple[bytes, list[bytes]]])
 assert_type(lines.words().index(counts=True), mr.Dataset[tuple[bytes, list[tuple[bytes, int]]]])
 assert_type(lines.size(), int)
+assert_type(lines.where(mr.col("line") != ""), mr.Dataset[dict[str, Any]])
+assert_type(lines.sample(n=3), mr.Dataset[dict[str, Any]])
+assert_type(lines.sort_by("line"), mr.Dataset[dict[str, Any]])
+assert_type(lines.top_k(3, by="line"), mr.Dataset[dict[str, Any]])
+assert_type(lines.where(bool).sample(0.5).sort_by(len).top_k(3, by=len), mr.Dataset[bytes])
+assert_type(list(lines.tail(3).write_text("out").read()), list[Any])
 
 pairs = mr.from_items([("a", 1.5), ("b", 2.5)])
 assert_type(pairs.reduce_by_key(mr.Sum()), mr.Dataset[tuple[str, float]])

@@ -140,3 +140,16 @@ def test_a_plain_join_needs_no_shuffle_by_default(tmp_path):
     counters = rows.write_csv(tmp_path / "out.csv").counters
     assert (counters["adaptive_broadcasts"], counters["records_in"], counters["records_out"]) == (1, 30_002, 6667)
     assert (tmp_path / "out.csv").read_text() == "k,v\n" + "2,1\n" * 3334 + "7,0\n" * 3333
+
+
+@pytest.mark.parametrize("steps", [1, 2])
+def test_joined_values_are_written_as_text(steps, tmp_path, monkeypatch, steps_done):
+    words = [f"w{n * 7 % 50}" for n in range(6000)]
+    pq.write_table(pa.table({"k": words}), tmp_path / "large.parquet", row_group_size=500)
+    keys = mr.from_dict({"k": ["w3", "w20"]})
+    rows = mr.read_parquet(tmp_path / "large.parquet").field("k").join(keys, on="k", how="anti")
+    if steps > 1:
+        monkeypatch.setattr(sorted_hash_joins, "IDLE_ROWS_MAX", -1)
+    result = rows.write_text(tmp_path / "out.txt", executor=mr.Local(workers=steps), split=16_000)
+    assert list(result.read()) == sorted(word for word in words if word not in ("w3", "w20"))
+    assert steps_done == [True] * steps

@@ -10,6 +10,7 @@ from mrcore.engine.operators.user_functions import MAP_PARTITIONS
 from mrcore.engine.programs.pipe_through import PipeThrough
 from mrcore.errors import UsageError
 from mrcore.plan.nodes import Apply, Node
+from mrcore.plan.properties import may_have_rows
 
 _SHELL_OPERATORS = ("|", "||", "&&", ";", "<", ">", ">>", "2>", "2>&1")
 
@@ -32,6 +33,10 @@ def piped(plan: Node, command: object, env: object, timeout: object, check: obje
     if not isinstance(check, bool):
         raise UsageError(f"check of pipe_through() needs True or False, got {check!r}")
     file_versions = [(status.st_size, status.st_mtime_ns) for status in map(os.stat, filter(os.path.isfile, words))]
+    if may_have_rows(plan):
+        from mrcore.plan.row_lines import as_text
+
+        plan = as_text(plan)
     return Apply(plan, MAP_PARTITIONS, PipeThrough(words, dict(env), float(timeout), check, tuple(file_versions)))
 
 

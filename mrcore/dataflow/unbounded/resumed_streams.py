@@ -13,11 +13,12 @@ import functools
 from msgspec.structs import replace
 
 from mrcore.base.notes import note
+from mrcore.engine.functions.implied_rows import TextOfRow
 from mrcore.engine.keyed.steps import AsofJoin
 from mrcore.errors import UsageError, shown
 from mrcore.formats.arrow.arrow_types import PLAIN
 from mrcore.formats.row_form import TextLines
-from mrcore.plan.nodes import Ends, Keyed, Scan, Table, Write, rebuild, walk
+from mrcore.plan.nodes import Apply, Ends, Keyed, Scan, Table, Write, rebuild, walk
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.rewrite.line_tables import read_line_tables
 from mrcore.streaming.planner.legacy_expressions import (
@@ -68,6 +69,7 @@ def adapt_sinks_to_state(
     # This must come first, because rebuilding a node drops the old plan attached to it.
     if (identity.began or identity.version) < _AGGREGATES_ROWS_SINCE:
         sinks = [_aggregating_keys(sink, state) for sink in sinks]
+    sinks = [_with_begun_lines(sink, state, identity, is_upgrade=is_upgrade) for sink in sinks]
     sinks = [sink._replace(end=with_original_folding(sink.end, identity)) for sink in sinks]
     if len(sinks) == len(identity.program.ends):
         sinks = [_with_begun_form(sink, output) for sink, output in zip(sinks, identity.program.ends, strict=True)]
@@ -99,6 +101,21 @@ def _aggregating_keys(sink: Sink, state: bytes) -> Sink:
     if isinstance(end, Write) and end.columns == columns_of(end.input):
         end = replace(end, columns=columns_of(rows) or ())
     return sink._replace(end=replace(end, input=rows))
+
+
+def _with_begun_lines(sink: Sink, state: bytes, identity: Identity, *, is_upgrade: bool) -> Sink:
+    """Rewrites a sink to write rows of text as dicts, if the stream did so when mrcore 0.12.0 or older started it."""
+    lines = sink.end.input
+    if not isinstance(lines, Apply) or not isinstance(lines.code, TextOfRow) or f".{lines.code!r}." in identity.steps:
+        return sink
+    original = sink._replace(end=replace(sink.end, input=lines.input))
+    if is_upgrade and original.show_steps(is_whole=True) not in identity.steps:  # the user has changed its steps
+        return sink
+    note(
+        f"{shown(state)}: the stream still writes each line as a Python dict, because an older mrcore started it: to "
+        "write text, use a new state and a new output"
+    )
+    return original
 
 
 def _without_zero_grace(node: Node) -> Node:

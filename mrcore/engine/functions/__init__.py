@@ -18,6 +18,7 @@ Start with :func:`python_step`, which builds the function for an operator and im
 from __future__ import annotations
 
 from functools import partial
+from operator import itemgetter
 
 from mrcore.base.tuples import NamedTuple
 
@@ -169,6 +170,8 @@ def _encode_rows(encode: row_conversions.EncodeRows) -> Step:
     from mrcore.engine.functions.row_functions import line_of
     from mrcore.kernels.values.cell_types import is_cell
 
+    if encode.format == "text":  # the task's output checks each value, and ends its line
+        return "map", itemgetter(encode.columns[0].name)
     if any(is_cell(column.type) for column in encode.columns):  # only column files have cell types
         from mrcore.engine.functions.cell_lines import CellLine
 

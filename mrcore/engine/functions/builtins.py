@@ -96,6 +96,7 @@ BUILTINS: dict[str, Definition] = {
     "CountRow": Definition("mrcore.engine.functions.count_rows", {"key": str}, "named", is_shown=True),
     "TextRow": Definition(_IMPLIED, {"parts": _Columns, "is_typed": bool}, is_shown=True),
     "PostingRows": Definition(_IMPLIED, {"parts": _Columns, "is_typed": bool}, is_shown=True),
+    "TextOfRow": Definition(_IMPLIED, {"names": _Names, "is_bytes": bool}, is_shown=True),
     "PairOf": Definition(_ROWS, {"name": str, "number": str}),
     "WithoutColumns": Definition(_KNOWN, {"columns": _Columns, "inner": _Columns, "dropped": _Names}, is_shown=True),
     "KeysOfText": Definition("mrcore.engine.functions.other_keys", {"columns": _Columns, "name": str}, is_shown=True),

@@ -1,4 +1,4 @@
-"""Python functions that turn text, counts and indexes into rows; see :mod:`mrcore.plan.text_rows`."""
+"""Python functions that turn text, counts and indexes into rows, and back; see :mod:`mrcore.plan.text_rows`."""
 
 from __future__ import annotations
 
@@ -56,3 +56,30 @@ class PostingRows(TextRow):
         word, files = entry
         row = super().__call__
         return [row((word, *file) if isinstance(file, tuple) else (word, file)) for file in files]
+
+
+class TextOfRow:
+    """Converts a row of text to its value, or to an empty line if that is null; see :mod:`mrcore.plan.row_lines`.
+
+    Other elements, which a union may have, are unchanged.
+
+    Args:
+        names: the names that the only column of such a row may have.
+        is_bytes: whether to encode strings.
+    """
+
+    def __init__(self, names: tuple[str, ...], is_bytes: bool) -> None:
+        self.names = names
+        self.is_bytes = is_bytes
+
+    def __repr__(self) -> str:
+        return "text of rows"
+
+    def __call__(self, element: Any) -> Any:
+        if type(element) is not dict or len(element) != 1:
+            return element
+        ((name, value),) = element.items()
+        if name not in self.names:
+            return element
+        value = "" if value is None else value
+        return value.encode() if self.is_bytes and type(value) is str else value

@@ -70,7 +70,7 @@ class RowWriting(NamedTuple):
 
     Attributes:
         columns: the input columns of the steps.
-        form: ``csv`` or ``jsonl``. Parquet output uses ``csv``.
+        form: ``csv``, ``tabs``, ``jsonl``, or ``text`` for the values of one column. Parquet output uses ``csv``.
         leaves_keys: whether JSON keys outside the schema are dropped, once a Python step has reported the first one.
     """
 

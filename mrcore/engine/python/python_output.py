@@ -7,8 +7,9 @@ import os
 
 from mrcore.engine.python.user_code import Enough, exit_if_forked
 from mrcore.engine.value_pickles import dumps, loads
+from mrcore.errors import UserCodeError
 from mrcore.kernels.python.codec import ValueCodec
-from mrcore.kernels.python.output import Output
+from mrcore.kernels.python.output import BYTES_LINE, STR_LINE, Output
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -34,6 +35,7 @@ class PythonOutput:
         self._limit = part.target.limit
         self._pid = os.getpid()
         self._rows = 0  # rows written in batches
+        self._line_types: tuple[str, ...] = ()  # set by write_lines()
         self._records_in_folders = 0  # records in completed partition directories
         literal = None
         if part.target.form == "elements":
@@ -58,6 +60,32 @@ class PythonOutput:
     def records(self) -> int:
         """The number of elements and rows written. If only the last rows are kept, it is known only after closing."""
         return self.part.rows if self.part.target.last_rows else self.sink.records + self._rows
+
+    @property
+    def types(self) -> tuple[str | None, ...]:
+        """The type of each column of the lines, as the manifest lists them."""
+        return self._line_types or self.sink.types
+
+    def write_lines(self, columns: Columns) -> None:
+        """Appends each value of a batch with one column of text, and without nulls, as a line.
+
+        Raises:
+            UserCodeError: a value contains a newline.
+        """
+        if not columns.rows:
+            return
+        text = columns.text(0)
+        if text.count(b"\n") > columns.rows:
+            newline = b"\n" if columns.types[0] == "binary" else "\n"
+            value = next(value for value in columns.values(0) if newline in value)
+            raise UserCodeError(
+                f"a value contains a newline: {value[:60]!r}: write_text writes one line each: replace it with "
+                "str.replace_all(), or use write_jsonl()"
+            )
+        self._flush()
+        self.part.write(text)
+        self._rows += columns.rows
+        self._line_types = (BYTES_LINE if columns.types[0] == "binary" else STR_LINE,)
 
     def write_rows(self, columns: Columns) -> None:
         """Appends a batch of rows, after the elements that ``sink`` has received.

@@ -124,6 +124,8 @@ class RowTaker:
 
 def writer_to(writing: RowWriting, output: PythonOutput) -> Callable[[Columns], None]:
     """Returns a function that writes batches, after the steps, into the output of a task."""
+    if writing.form == "text":
+        return output.write_lines
     output.part.line_format = (writing.form, [column.name for column in columns_after(writing.columns, writing.steps)])
     return output.write_rows
 

@@ -246,7 +246,7 @@ def _writing(operators: Sequence[Operator], columns: Columns, emit: Emit) -> Row
         return None
     steps = native.steps if output_columns == native.columns else (*native.steps, *_cells_as_text(native.columns, emit))
     drops_keys = any(isinstance(operator, DropOtherKeys) for operator in operators)
-    return RowWriting(columns, steps, emit.format if emit.format in ("jsonl", "tabs") else "csv", drops_keys)
+    return RowWriting(columns, steps, emit.format if emit.format in ("jsonl", "tabs", "text") else "csv", drops_keys)
 
 
 def _cells_as_text(columns: Columns, emit: Lines) -> tuple[Select, ...]:

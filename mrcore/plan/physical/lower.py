@@ -324,7 +324,7 @@ class _Lowering:
             exchange = Exchange("range")
         stage = msgspec.structs.replace(stage, exchange=exchange, emit=emit, ordered=ordered, kept=kept, cell=cell)
         if not _is_fused(stage):
-            if isinstance(emit, Lines) and emit.format in (*ROW_FORMATS, "rows"):
+            if isinstance(emit, Lines) and (emit.format in (*ROW_FORMATS, "rows") or emit.is_of_column):
                 stage = _encoded(stage, emit)
             if any(source.sides for source in stage.sources):
                 sources = [self._with_native_lookups(stage, source) for source in stage.sources]

@@ -76,6 +76,11 @@ class Lines(Operator, msgspec.Struct, frozen=True):
         return "column file" if self.format == "rows" else f"{self.format} lines"
 
     @property
+    def is_of_column(self) -> bool:
+        """Whether the output is text whose lines are the values of the only column, none of which is null."""
+        return self.format == "text" and bool(self.columns)
+
+    @property
     def table(self) -> TableForm | None:
         """The format and schema for pyarrow to write, or None unless the files are Parquet or Arrow."""
         return TableForm(self.format, self.columns) if self.format in COLUMNAR else None

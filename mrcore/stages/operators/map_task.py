@@ -310,7 +310,7 @@ def _run_part(task: MapTask, target: PartWrite, batches: Iterable[Columns] | Non
         output.records,
         part.check,
         counters=task.ctx.counts(),
-        types=sink.types,
+        types=output.types,
         payload=sink.payload_bytes,
         skipped=task.skipped,
         pruned=task.pruned,

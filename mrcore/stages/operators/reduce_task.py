@@ -104,7 +104,7 @@ def write_rows(
         merged_bytes=merging.merged_bytes,
         memory=merging.memory_peak,
         counters=ctx.counts(),
-        types=output.sink.types,
+        types=output.types,
         payload=output.sink.payload_bytes,
         skipped=skipped,
         samples=part.samples,

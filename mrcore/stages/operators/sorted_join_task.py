@@ -46,19 +46,25 @@ def _join(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         for batch in reader.batches(env.located(span)):
             join.add_build(batch)
     rows_per_range: list[int] = []
+    types: list[str | None] = []
 
     def write_sorted(part: Part) -> None:
         """Sorts the loaded rows, and writes the joined rows to ``part``; without ``plan.ranges``, the probe rows."""
         rows_per_range.extend(join.sort(plan.partitions))
         pipeline = RowPipeline(plan.writing.columns, () if plan.ranges is None else plan.writing.steps)
-        output = PythonOutput(part, -1)
-        write = writer_to(plan.writing, output)
+        # Without ranges, the part is a column file, whatever the form of the job's output.
+        writing = plan.writing._replace(form="csv") if plan.ranges is None else plan.writing
+        output = PythonOutput(part, 1 if writing.form == "text" else -1)
+        write = writer_to(writing, output)
         with contextlib.suppress(Enough):
             for batch in join.probe_rows() if plan.ranges is None else join.joined_rows(*plan.ranges):
                 for output_batch in pipeline.run(batch):
                     write(output_batch)
                 env.progress(0)
         part.rows = output.records
+        types.extend(output.types)
 
     result = run_write_rows(spec, env, join.add_probe, write_sorted)
-    return msgspec.structs.replace(result, sizes=tuple(rows_per_range), memory=result.memory + join.workspace.peak)
+    return msgspec.structs.replace(
+        result, sizes=tuple(rows_per_range), memory=result.memory + join.workspace.peak, types=tuple(types)
+    )
