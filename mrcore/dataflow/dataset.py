@@ -661,8 +661,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         In a chain of such steps, each class receives the ``(key, value)`` pairs of the previous class, with their types
         preserved.
 
-        If the class sets ``encoding``, lines and words that arrive as bytes are decoded with it. The class's
-        ``resources`` attribute is ignored, so pass ``resources`` to the executor instead.
+        If the class sets ``encoding``, lines and words that arrive as bytes are decoded with it, and with the class's
+        ``errors``. The class's ``resources`` attribute is ignored, so pass ``resources`` to the executor instead.
 
         Args:
             job: a class derived from :class:`mrcore.MapReduce`, or an instance.

@@ -5,7 +5,12 @@
 
 from __future__ import annotations
 
+import codecs
+import inspect
+import types
 from typing import Any
+
+import msgspec
 
 from mrcore.base.callbacks import callback
 from mrcore.dataflow.diagnostics.lost_results import warn_of_lost_result
@@ -15,7 +20,8 @@ from mrcore.dataflow.executors import parse_resources
 from mrcore.engine.aggregates import check_aggregate
 from mrcore.engine.operators.pairs import KeyOrder
 from mrcore.errors import UsageError
-from mrcore.formats.text.encodings import check_encoding
+from mrcore.formats.discovery.paths import with_decoding
+from mrcore.formats.text.encodings import ERROR_HANDLERS, scan_decoding
 from mrcore.plan.nodes import Apply, Batches, Group, Hooks, Node, Repartition, Scan
 from mrcore.plan.options import check_reducers
 
@@ -27,6 +33,7 @@ if TYPE_CHECKING:
     from mrcore.plan.options import TaskResources
 
 FIELDS_MAX = 1000  # bounds the indexes in descending_fields, because KeyOrder stores one flag per field
+_UNSET = object()
 
 
 class _MissingRun:
@@ -68,6 +75,9 @@ class MapReduce:
               ``reduce``.
         encoding: the encoding of the input text. If it is set, records are str, and invalid lines are errors. By
             default records are bytes. UTF-16, EBCDIC, UTF-7 and ISO-2022 are not supported.
+        errors: with ``encoding``, how to handle invalid bytes, as for :func:`mrcore.read_text`: ``"replace"`` reads
+            U+FFFD, and ``"ignore"`` drops them. Any other value, such as a counter, and any method or property of this
+            name belongs to your code, and leaves invalid lines errors. It does not apply to ``map_batches``.
         resources: what each task needs, such as ``{"memory": "2GiB", "cpu": 1}``; see :class:`mrcore.Local`.
         grouping_fields: for a secondary sort, the number of leading fields of a tuple key that form the group key. For
             example, with ``(user, time)`` keys and ``grouping_fields = 1``, ``reduce`` is called once per user.
@@ -267,10 +277,64 @@ def resources_of(job: MapReduce) -> TaskResources:
     return parse_resources(job.resources)
 
 
-def plan_of(job: MapReduce, paths: tuple[str | bytes, ...], *, raw: bool = False, is_map_only: bool = False) -> Node:
-    """Returns the plan that runs a job on the lines of the given files; see :func:`steps_of`."""
-    check_encoding(job.encoding)
-    return steps_of(job, Scan(paths, job.encoding, raw), is_map_only=is_map_only)
+def plan_of(
+    job: MapReduce,
+    paths: tuple[str | bytes, ...],
+    *,
+    raw: bool = False,
+    is_map_only: bool = False,
+    errors: str | None = None,
+    errors_remedy: str = "pass errors='replace' to mr.run()",
+) -> Node:
+    """Returns the plan that runs a job on the lines of the given files; see :func:`decoded_scan`, :func:`steps_of`."""
+    lines = decoded_scan(job, Scan(paths, None, raw), errors, errors_remedy)
+    return steps_of(job, lines, is_map_only=is_map_only)
+
+
+def decoded_scan(job: MapReduce, lines: Scan, errors: str | None, errors_remedy: str) -> Scan:
+    """Returns a scan that decodes lines of bytes as a job specifies.
+
+    Args:
+        errors: the error handler that the caller has chosen in place of the job's, if any.
+        errors_remedy: how to choose ``replace`` in that way. The error for an invalid byte gives this advice unless the
+            job can set its own ``errors``.
+
+    Raises:
+        UsageError: the encoding or ``errors`` is invalid, or the job does not decode its lines.
+    """
+    name = type(job).__name__
+    if errors is not None and _overrides_method(job, "map_batches"):
+        raise UsageError(
+            f"errors={errors!r} has no effect on map_batches(), which receives bytes: {name}: remove the option, and "
+            "pass errors to decode() in that method"
+        )
+    if job.encoding is None:
+        if errors is not None:
+            raise UsageError(
+                f"errors={errors!r} needs an encoding, but {name} receives bytes: set encoding = 'utf-8' in the class, "
+                "or remove the option"
+            )
+        return lines
+    own_errors = _errors_attribute(job)
+    if errors is None and (own_errors is _UNSET or _is_error_handler(own_errors)):
+        errors_remedy = f"set errors = 'replace' in the class {name}"
+    encoding, decoding = scan_decoding(job.encoding, errors_of(job) if errors is None else errors)
+    return msgspec.structs.replace(lines, paths=with_decoding(lines.paths, decoding, errors_remedy), encoding=encoding)
+
+
+def errors_of(job: MapReduce) -> str:
+    """Returns the error handler for a job's ``encoding``.
+
+    Classes also use the name ``errors`` for counters, lists and methods. So :class:`MapReduce` does not define it, and
+    it counts only if it names an error handler. A ``map_batches`` decodes the bytes itself, perhaps with this handler.
+    """
+    errors = _errors_attribute(job)
+    if not _is_error_handler(errors) or _overrides_method(job, "map_batches"):
+        return "strict"
+    if errors not in ERROR_HANDLERS:  # not an error, because the job's own code may use the handler
+        warn(f"{type(job).__name__}.errors = {errors!r} does not apply to the input: only 'replace' and 'ignore' do")
+        return "strict"
+    return str(errors)
 
 
 def steps_of(job: MapReduce, records: Node, *, is_map_only: bool = False, partitions: int | None = None) -> Node:
@@ -347,6 +411,21 @@ def job_instance_of(job: object) -> MapReduce:
     if isinstance(job, type):
         raise UsageError(f"not a job: {job.__name__}: derive it from mr.MapReduce")
     raise UsageError(f"not a job: {job!r}: write a class derived from mr.MapReduce")
+
+
+def _errors_attribute(job: MapReduce) -> object:
+    """Returns a job's attribute ``errors``, or ``_UNSET``. It calls neither a property nor ``__getattr__``."""
+    errors = inspect.getattr_static(job, "errors", _UNSET)
+    is_slot = isinstance(errors, types.MemberDescriptorType)
+    return getattr(job, "errors", _UNSET) if is_slot else errors
+
+
+def _is_error_handler(value: object) -> bool:
+    """Whether a value is the name of an error handler of Python's codecs."""
+    try:
+        return type(value) is str and callable(codecs.lookup_error(value))
+    except (LookupError, ValueError):  # ValueError: the name has a NUL or a lone surrogate
+        return False
 
 
 def _key_order(job: MapReduce, name: str) -> KeyOrder | None:

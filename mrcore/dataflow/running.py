@@ -56,6 +56,7 @@ class RunOptions(TypedDict, total=False):
     timeout: float | None
     resources: Mapping[str, Any] | None
     output_compression: str
+    errors: str | None
 
 
 @overload
@@ -90,6 +91,7 @@ def run(
     timeout: float | None = None,
     resources: Mapping[str, Any] | None = None,
     output_compression: str = "auto",
+    errors: str | None = None,
 ) -> JobResult: ...
 @explains_calls()
 def run(
@@ -114,6 +116,7 @@ def run(
     resources: Mapping[str, Any] | None = None,
     output_compression: str = "auto",
     all_files: bool = False,
+    errors: str | None = None,
 ) -> Any:
     """Runs a job to completion: a class with ``map`` and ``reduce``, or several dataset sinks together.
 
@@ -153,6 +156,8 @@ def run(
             :class:`mrcore.Local`. ``resources`` also overrides the attribute of the job's class.
         output_compression: how to compress the output, such as ``"gzip"``; see ``compression`` in
             :meth:`mrcore.Dataset.write_tsv`.
+        errors: how to handle bytes that are invalid in the class's ``encoding``, as for :func:`mrcore.read_text`. It
+            overrides the class's attribute ``errors``.
 
     Returns:
         A :class:`mrcore.JobResult`; for a list of sinks, a tuple with one result per sink, in order.
@@ -345,7 +350,8 @@ def _plan_class_job(
         raise UsageError("resume=True requires an output: give the directory to resume")
     check_job_reducers(reducers)
     paths = text_paths(paths_of(inputs), all_files=run_options.get("all_files", False))
-    plan = plan_of(job, paths, raw=is_raw(run_options.get("compression", "auto")), is_map_only=reducers == 0)
+    raw = is_raw(run_options.get("compression", "auto"))
+    plan = plan_of(job, paths, raw=raw, is_map_only=reducers == 0, errors=run_options.get("errors"))
     plan = Verify(plan) if run_options.get("verify") else plan
     sink = None
     end: Collect | Write = Collect(plan)

@@ -37,6 +37,7 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
         partitioner: a function ``partitioner(key, partitions)``; None for hash partitioning.
         after: the operators that a reduce task runs after the reducer.
         encoding: the text encoding; None if lines are bytes.
+        decoding_remedy: see :class:`mrcore.formats.discovery.paths.Paths`.
         verify: test whether aggregates and combiners have the properties that they declare.
         columns: the number of columns in each line of a text output; -1 if the operators produce whole lines.
         writing, pairing, feeding: native replacements for ``operators``. At most one is set.
@@ -58,6 +59,7 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
     row_shuffle: RowShuffle | None = None
     merging: tuple[RowMerging, RowWriting] | None = None
     sources: tuple[FunctionSource | None, ...] = ()
+    decoding_remedy: str = ""
 
     @property
     def row_batches(self) -> MapRowBatches | None:

@@ -90,6 +90,12 @@ def add_parser(verbs: Commands) -> None:
         action="store_true",
         help="write unchanged copies of the kept documents, plus reports, as commands such as dedup do",
     )
+    job_group.add_argument(
+        "--errors",
+        choices=("strict", "replace", "ignore"),
+        help="replace bytes that are invalid in the class's encoding with U+FFFD, or drop them (default: the class's "
+        "attribute errors, or else strict)",
+    )
     add_common(parser)
     add_server_output(parser)
 
@@ -262,8 +268,9 @@ def load_job(arguments: argparse.Namespace) -> LoadedJob:
 
     paths = input_paths(arguments, is_table=False)
     is_map_only = getattr(arguments, "reducers", None) == 0
+    errors = getattr(arguments, "errors", None)
     job = make_job(
-        arguments, is_default, lambda result, name: _job_of(result, name, paths, is_map_only), wants_class=True
+        arguments, is_default, lambda result, name: _job_of(result, name, paths, is_map_only, errors), wants_class=True
     )
     if is_map_only:
         arguments.reducers = None  # there is a part file for each split
@@ -316,7 +323,9 @@ def _check_own_sink(name: str, arguments: argparse.Namespace) -> None:
         )
 
 
-def _job_of(result: object, name: str, inputs: tuple[str | bytes, ...], is_map_only: bool) -> LoadedJob:
+def _job_of(
+    result: object, name: str, inputs: tuple[str | bytes, ...], is_map_only: bool, errors: str | None = None
+) -> LoadedJob:
     """Builds a LoadedJob from a MapReduce instance, or from the dataset or sink that a job function returned."""
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.mapreduce import MapReduce, plan_of, resources_of
@@ -326,6 +335,11 @@ def _job_of(result: object, name: str, inputs: tuple[str | bytes, ...], is_map_o
 
     if is_map_only and isinstance(result, Dataset | Sink):
         raise UsageError(f"--reducers 0 is for a MapReduce class, but {name} is a function: remove the option")
+    if errors is not None and isinstance(result, Dataset | Sink):
+        raise UsageError(
+            f"'--errors' is for a MapReduce class, but {name} is a function: remove the option, and pass "
+            f"errors={errors!r} to its reader"
+        )
     if isinstance(result, Sink) and getattr((end := resolved(result)).stream_end or end.place(), "is_external", False):
         return LoadedJob(end.end, name, TaskResources(), end, result)
     if isinstance(result, MapReduce):
@@ -333,7 +347,9 @@ def _job_of(result: object, name: str, inputs: tuple[str | bytes, ...], is_map_o
             raise UsageError(
                 f"a MapReduce class cannot read a topic: replace {name} with a function that calls read_kafka()"
             )
-        return LoadedJob(plan_of(result, inputs, is_map_only=is_map_only), type(result).__name__, resources_of(result))
+        # The quotes keep naming_arguments() from rewriting the flag as a reader's argument.
+        plan = plan_of(result, inputs, is_map_only=is_map_only, errors=errors, errors_remedy="add '--errors replace'")
+        return LoadedJob(plan, type(result).__name__, resources_of(result))
     if isinstance(result, Dataset):
         return LoadedJob(result.plan, name, TaskResources(), made=result)
     raise UsageError(f"{name} returned {type(result).__name__}, not a dataset: return a dataset that has not been run")

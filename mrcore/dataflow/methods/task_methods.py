@@ -5,8 +5,6 @@ from __future__ import annotations
 import inspect
 from typing import Any
 
-import msgspec
-
 from mrcore.dataflow.arguments import require_function, warn
 from mrcore.dataflow.diagnostics.lost_results import warn_of_lost_result
 from mrcore.engine.operators.user_functions import MAP_PARTITIONS
@@ -51,7 +49,7 @@ def with_job(plan: Node, job_or_class: MapReduce | type[MapReduce], reducers: in
         )
     if job.resources:
         warn(f"{name}.resources has no effect in map_reduce(): pass executor=mr.Local(resources=...) to the action")
-    return steps_of(job, _decoded(plan, job.encoding), is_map_only=reducers == 0, partitions=reducers or None)
+    return steps_of(job, _decoded(plan, job), is_map_only=reducers == 0, partitions=reducers or None)
 
 
 def _is_stream(plan: Node) -> bool:
@@ -60,15 +58,19 @@ def _is_stream(plan: Node) -> bool:
     return not plan.is_bounded or (isinstance(source, nodes.Table) and source.paths[:1] == (nodes.PLAYED,))
 
 
-def _decoded(records: Node, encoding: str | None) -> Node:
+def _decoded(records: Node, job: MapReduce) -> Node:
     """Decodes records that are known to be bytes with a job's ``encoding``. Other records are unchanged."""
-    if encoding is None or element_type(records) != "bytes":
+    if job.encoding is None or element_type(records) != "bytes":
         return records
+    from mrcore.dataflow.mapreduce import decoded_scan, errors_of
     from mrcore.formats.text.encodings import check_encoding
 
-    check_encoding(encoding)
     if type(records) is nodes.Scan and not getattr(records.paths, "decoding", ""):
-        return msgspec.structs.replace(records, encoding=encoding)
+        return decoded_scan(job, records, None, f"pass encoding={job.encoding!r} and errors='replace' to read_text()")
     import operator
 
-    return nodes.Apply(records, "map", operator.methodcaller("decode", encoding))
+    check_encoding(job.encoding)
+    errors = errors_of(job)
+    # The arguments are part of the fingerprint, so the default is left out.
+    arguments = (job.encoding,) if errors == "strict" else (job.encoding, errors)
+    return nodes.Apply(records, "map", operator.methodcaller("decode", *arguments))

@@ -155,12 +155,9 @@ def read_text(
     decoding = ""
     user_encoding = encoding
     if encoding is not None or errors != "strict":
-        from mrcore.formats.text.encodings import check_encoding, decoding_of, is_utf8_sig
+        from mrcore.formats.text.encodings import scan_decoding
 
-        encoding = "utf-8" if encoding is None else encoding
-        check_encoding(encoding)
-        if (decoding := decoding_of(encoding, errors)) and not is_utf8_sig(encoding):
-            encoding = "utf-8"  # tasks transcode the text to UTF-8 before they extract its keys
+        encoding, decoding = scan_decoding("utf-8" if encoding is None else encoding, errors)
     from mrcore.formats.codecs.compressed import is_raw
     from mrcore.plan.nodes import Scan
 

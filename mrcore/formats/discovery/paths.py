@@ -69,6 +69,7 @@ class Paths(tuple[str | bytes, ...]):
         copies: the temporary copies of pipes, which must live as long as these paths.
         decoding: how text is transcoded to UTF-8 before it is split into keys; see
             :func:`mrcore.formats.text.encodings.decoding_of`.
+        decoding_remedy: how the user can have invalid bytes replaced, if not with an argument of ``read_text()``.
         origin: the call that copied a data frame to the file. Plans show it instead of the path.
         reader_call: the call that plans show for files that a corpus step converts to JSON lines.
     """
@@ -91,6 +92,7 @@ class Paths(tuple[str | bytes, ...]):
     unites_columns = False
     copies: tuple[Paths, ...] = ()
     decoding = ""
+    decoding_remedy = ""
     origin = ""
     reader_call = ""
 
@@ -202,6 +204,14 @@ def inferring_all(model: Paths) -> Paths:
     """Returns a copy of the paths for a second run that infers the schema from all rows."""
     paths = type(model)(model)
     vars(paths).update(vars(model), infers_all=True, is_widened=True, is_sampled=False, schemas=())
+    return paths
+
+
+def with_decoding(model: Iterable[str | bytes], decoding: str, remedy: str) -> Paths:
+    """Returns a copy of the paths with another ``decoding`` and ``decoding_remedy``; other plans may share them."""
+    options = options_of(model)
+    paths = type(options)(model)
+    vars(paths).update(vars(options), decoding=decoding, decoding_remedy=remedy)
     return paths
 
 

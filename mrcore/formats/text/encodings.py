@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.inputs import Input
 
 BOM = "\ufeff"
+ERROR_HANDLERS = ("strict", "replace", "ignore")
 _READ_BYTES = 1 << 20
 _PLAIN = ("utf-8", "ascii", "iso8859-1", "cp1252")  # known to be safe without testing
 _TRIAL_SUFFIXES = ((), (10,), (10, 98), (65, 10), (0xA1, 10, 98))  # appended to each of the 256 bytes as test input
@@ -70,13 +71,25 @@ def decoding_of(encoding: str, errors: object) -> str:
     Raises:
         UsageError: ``errors`` is invalid.
     """
-    if errors not in ("strict", "replace", "ignore"):
+    if errors not in ERROR_HANDLERS:
         raise UsageError(f"errors must be 'strict', 'replace' or 'ignore', got {errors!r}")
     return (
         ""
         if errors == "strict"
         else f"{codecs.lookup(encoding).name.removesuffix('-sig')}{ERROR_HANDLER_SEPARATOR}{errors}"
     )
+
+
+def scan_decoding(encoding: str, errors: object) -> tuple[str, str]:
+    """Returns the ``encoding`` of a scan of lines, and the ``decoding`` of its paths.
+
+    Raises:
+        UsageError: the encoding cannot be read line by line, or ``errors`` is invalid.
+    """
+    check_encoding(encoding)
+    decoding = decoding_of(encoding, errors)
+    is_transcoded = bool(decoding) and not is_utf8_sig(encoding)  # to UTF-8, before tasks extract the text's keys
+    return "utf-8" if is_transcoded else encoding, decoding
 
 
 def decoded_lines(data: bytes, decoding: str) -> bytes:

@@ -728,9 +728,10 @@ def _run_span(task: MapTask, feed: TextFeed, keys: KeyFeed, span: Span, source: 
         except UnicodeDecodeError as error:
             if not raised_by_us(error):
                 raise
+            remedy = task.plan.decoding_remedy or "pass errors='replace' to read_text()"
             bad_record = BadRecordError(
-                f"not {task.program.encoding}: {shown(span.path)}, byte {feed.offset + error.start}: give another "
-                "encoding, or omit it to read bytes, or pass errors='replace' to read_text()"
+                f"not {task.program.encoding or error.encoding}: {shown(span.path)}, byte {feed.offset + error.start}: "
+                f"give another encoding, or omit it to read bytes, or {remedy}"
             )
             bad_record.record = task.page.read()
             raise bad_record from error

@@ -8,6 +8,7 @@ from mrcore.engine.operators.pairs import GroupPairs
 from mrcore.engine.operators.program import RowPairing, RowShuffle, RowWriting
 from mrcore.engine.operators.row_spec import columns_after
 from mrcore.engine.task_plan import TaskPlan
+from mrcore.formats.discovery.paths import options_of
 from mrcore.plan.physical import fusion
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.scans import Shuffled, Text
@@ -47,6 +48,7 @@ def task_plans(graph: StageGraph, index: int) -> tuple[TaskPlan, ...]:
             # The row reader runs the steps that precede a batch function.
             operators=source.operators[len(source.leading_steps) :] if source.row_batches else source.operators,
             encoding=source.read.encoding if isinstance(source.read, Text) else None,
+            decoding_remedy=options_of(source.read.paths).decoding_remedy if isinstance(source.read, Text) else "",
             writing=native if isinstance(native, RowWriting) else None,
             pairing=native if isinstance(native, RowPairing) and has_layout else None,
             feeding=fusion.feeding(source) if native is None else None,
