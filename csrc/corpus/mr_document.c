@@ -179,12 +179,14 @@ DEFINE_CPU_PATH(scalar);
 DEFINE_CPU_PATH(avx2);
 #endif
 
-/* Returns whether UTF-8 text consists only of characters with the Unicode property White_Space. */
+/* Returns whether text is UTF-8 and consists only of characters with the Unicode property White_Space. */
 static int is_blank(const uint8_t *cursor, const uint8_t *end)
 {
     if (cursor < end && (int8_t)end[-1] > ' ')
         return 0;
     while (cursor < end) {
+        if (*cursor >= 0x80 && !mr_utf8_size(cursor, (size_t)(end - cursor)))
+            return 0;
         uint32_t point = mr_utf8_next(&cursor);
         if (point != ' ' && point - '\t' > 4 && point != 0x85 && point != 0xA0 && point != 0x1680 &&
             point - 0x2000 > 10 && point - 0x2028 > 1 && point != 0x202F && point != 0x205F && point != 0x3000)

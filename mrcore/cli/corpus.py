@@ -70,6 +70,10 @@ the same name and compression.
 Two reports are written to the output directory, or to --report DIR: _removed.jsonl gives the reason for each removal,
 and _report.json has totals.
 """
+_ANY_BYTES = """\
+Lines of plain text may hold any bytes. JSON, tables, --near, --normalize and --unicode-form need valid UTF-8, and
+--skip-bad skips lines that are not.
+"""
 _MODELS = """\
 In FILE.py:NAME, NAME is a function that takes a list of texts and returns a number or a dict for each text. NAME may
 also be a class: each worker creates one instance, and calls it like the function.
@@ -118,7 +122,11 @@ def add_parser(verbs: Commands) -> None:
 def _add_filters(verbs: Commands) -> None:
     """Registers ``dedup``, ``quality``, ``decontaminate``, ``block`` and ``mask``."""
     parser = _add_corpus_command(
-        verbs, "dedup", _DEDUP, "Remove exact or near duplicates of documents, paragraphs or lines."
+        verbs,
+        "dedup",
+        _DEDUP,
+        "Remove exact or near duplicates of documents, paragraphs or lines.",
+        f"{_RECORDS}\n{_ANY_BYTES}",
     )
     parser.optional_numbers = (("--near", "0.8"),)
     add = parser.common.add_argument
@@ -359,7 +367,7 @@ def _add_corpus_command(
     """Registers one corpus command with its operands, and returns its parser."""
     usage = f"{verb} [options] {operands}"
     summary = COMMANDS["corpora"][verb]
-    parser = add_verb(verbs, usage, summary, examples, notes, about=about, takes_bytes=verb == "shuffle")
+    parser = add_verb(verbs, usage, summary, examples, notes, about=about, takes_bytes=verb in ("dedup", "shuffle"))
     if verb in ("score", "rewrite"):
         parser.add_argument("job", metavar="FILE.py[:NAME]", help="Python file, and the class or function in it")
     kinds = "WET or WARC files" if verb == "extract" else "JSON Lines, Parquet, Arrow, text, WET or WARC files"

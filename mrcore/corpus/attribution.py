@@ -103,6 +103,7 @@ class Attributor:
         self._job = scan.task.job
         self._field = text_field_of(self._job)
         self._masks = [step for step in self._job.filters if isinstance(step, Mask)]
+        self._takes_any_bytes = self._job.takes_any_bytes
         self._encoder = None
         if self._job.tokenizer:
             from mrcore.corpus.tokens.encoding import BatchEncoder
@@ -124,8 +125,12 @@ class Attributor:
     def _tokens(self, index: int, text: str) -> int:
         """Returns the number of tokens in a text, or its size in bytes if the job has no tokenizer."""
         if self._encoder is None:
-            return len(text.encode())
-        return len(self._encoder.encode(index, text)) // self._encoder.width
+            return len(text.encode(errors="surrogateescape"))
+        return len(self._encoder.encode(index, self._valid(text))) // self._encoder.width
+
+    def _valid(self, text: str) -> str:
+        """Returns a text with U+FFFD in place of its invalid bytes, which the batch has decoded as surrogates."""
+        return text.encode(errors="surrogateescape").decode(errors="replace") if self._takes_any_bytes else text
 
     def after_step(self, number: int) -> None:
         """Records the documents that step ``number`` has removed from the batch or edited."""
@@ -167,7 +172,7 @@ class Attributor:
             rule = reason.split(b'"', 4)[3].decode() if reason else ""
             self.attribution.add(step, rule, counts, {name: values[index] for name, values in dimensions.items()})
             if step != KEPT and not isinstance(self._job.steps[step], Mask):
-                self._offer_example(step, rule, urls[index] or ids[index], reason, text)
+                self._offer_example(step, rule, urls[index] or ids[index], reason, self._valid(text))
         self.attribution.trim()
 
     def _offer_example(self, step: int, rule: str, name_json: bytes, reason: bytes, text: str) -> None:

@@ -7,6 +7,7 @@ import msgspec
 from mrcore.base.config import MIB
 from mrcore.corpus.steps import (
     Classify,
+    Dedup,
     Extract,
     Filter,
     Mix,
@@ -47,6 +48,7 @@ class CorpusJob(msgspec.Struct, frozen=True):
             input needs no extraction.
         extraction: the extraction step, if it keeps HTML or headers. A stage that only extracts for the next stage has
             no filters.
+        takes_any_bytes: as in :class:`mrcore.plan.physical.scans.Documents`.
     """
 
     form: RowForm
@@ -55,10 +57,17 @@ class CorpusJob(msgspec.Struct, frozen=True):
     end: Write | Tokenize | Stats
     extracts: str = ""
     extraction: Extract | None = None
+    takes_any_bytes: bool = False
 
     def __repr__(self) -> str:
-        # Omit the default, so that jobs started by a release without this field can still resume.
-        return super().__repr__().replace(", extraction=None)", ")")
+        # Omit the default and the last field, so that jobs started by a release without them can still resume.
+        return f"{super().__repr__().rpartition(', takes_any_bytes=')[0].removesuffix(', extraction=None')})"
+
+    @property
+    def only_compares_bytes(self) -> bool:
+        """Whether exact deduplication is the only use that the steps make of the texts."""
+        readers = [step for step in self.steps if hasattr(step, "field")]
+        return bool(readers) and all(isinstance(step, Dedup) and step.compares_bytes for step in readers)
 
     @property
     def mark(self) -> str:

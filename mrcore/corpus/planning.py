@@ -302,6 +302,10 @@ def _stage(
     if extracts:
         scans[0] = RawDocuments(files[0].paths, JsonLines(), (), files[0].raw, reader=READERS[extracts])
     job = CorpusJob(scans[0].form, tuple(filters), shuffle, end, extracts)
+    has_encoding = any(isinstance(scan, nodes.Scan) and scan.encoding is not None for scan in files)
+    if isinstance(job.form, TextLines) and job.only_compares_bytes and not has_encoding:
+        job = replace(job, takes_any_bytes=True)
+        scans = [replace(scan, takes_any_bytes=True) for scan in scans]
     if extraction and (extraction.keep_html or extraction.headers):
         job = replace(job, extraction=extraction)
     check_job(job)

@@ -110,6 +110,7 @@ class Scan:
             isinstance(form, JsonLines),
             getattr(form, "keeps_last", False),
             task.arguments.first_task + task.spec.task,
+            takes_any_bytes=task.job.takes_any_bytes and not self.source.skips,  # skip_bad removes invalid lines
         )
         self.span: Span
         self.reader: Any

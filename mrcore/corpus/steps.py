@@ -154,6 +154,11 @@ class Dedup(Step, frozen=True):
         return self.of != "documents"
 
     @property
+    def compares_bytes(self) -> bool:
+        """Whether texts are duplicates only if their bytes are equal."""
+        return not (self.near or self.normalize or self.unicode_form)
+
+    @property
     def ranked_by(self) -> str:
         """The column named by ``keep="max:COLUMN"`` or ``keep="min:COLUMN"``; else empty."""
         return self.keep.partition(":")[2]

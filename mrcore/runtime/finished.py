@@ -15,6 +15,7 @@ from mrcore.base.notes import note
 from mrcore.base.tuples import NamedTuple
 from mrcore.errors import OutputExistsError, shown
 from mrcore.formats.discovery.inputs import OUTPUT_IDENTITY
+from mrcore.plan.physical.scans import Documents
 from mrcore.runtime.sinks.group import resumable
 from mrcore.storage.inputs.remote_files import local_copy
 from mrcore.storage.intermediate.workdir import default_tmp
@@ -127,11 +128,20 @@ def _find_finished_output(sink: Sink, identity: Callable[[], Identity], graph: S
         mismatch = difference(msgspec.structs.replace(current, job=job, inputs=inputs), current)
     else:
         mismatch = difference(recorded, current) or changed_code(recorded, current)
+        begins_to_skip = recorded.job.get("skip_bad") == 0 and bool(current.job.get("skip_bad"))
+        if mismatch is None and begins_to_skip and _takes_any_bytes(graph):
+            mismatch = "it was written without skip_bad, and may hold lines that this job skips"
     if mismatch is not None:
         raise cannot_resume(sink.path, mismatch, sink.spelling.overwrite)
     is_outdated = old_version and len(kept_stages(recorded, current)) < len(current.stages)
     parts = [part for part in parts if part.file not in REPORTS]
     return Finished(sink.path, parts, recorded.counters, old_version if is_outdated else "")
+
+
+def _takes_any_bytes(graph: StageGraph) -> bool:
+    """Whether a job keeps invalid lines without ``skip_bad``, so that the option may change its result."""
+    reads = [source.read for stage in graph.stages for source in stage.sources]
+    return any(isinstance(read, Documents) and read.takes_any_bytes for read in reads)
 
 
 def _without_split_size(identity: Identity) -> Identity:

@@ -33,7 +33,7 @@ pytestmark = pytest.mark.usefixtures("here")
         ("dedup cut.jsonl", 3, "not a JSON object: cut.jsonl, line 2"),
         ("shuffle cut.jsonl", 3, "not a JSON object: cut.jsonl, line 2"),
         ("dedup cut.jsonl.gz", 3, "cut.jsonl.gz"),
-        ("dedup latin.txt", 3, "not UTF-8: latin.txt, line 1"),
+        ("dedup --normalize latin.txt", 3, "not UTF-8: latin.txt, line 1"),
         ("dedup --field body latin.txt", 2, "no column 'body'"),
         ("dedup a.csv", 2, "mrcore convert"),
         ("dedup --near 80 a", 2, "near out of range: 80"),

@@ -61,6 +61,8 @@ class CorpusMethods:
         """Removes each document that equals or resembles a kept one, and preserves the order of the others.
 
         Exact duplicates are found by comparing the texts' XXH3-128 hashes. This is not a cryptographic hash.
+        Lines from ``read_text()`` without an encoding may hold any bytes, unless ``skip_bad`` is set, which skips those
+        that are not UTF-8. ``near``, ``normalize``, ``unicode_form`` and other steps that read the text need UTF-8.
 
         With ``normalize`` or ``near``, each text is split into words by the ``unicode`` tokenizer, and lowercased.
         Digits and accents are significant, and texts without any words are compared exactly. In scripts without spaces

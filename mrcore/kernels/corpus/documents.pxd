@@ -120,6 +120,7 @@ cdef class Documents:
     cdef int64_t *ends
     cdef object names, ends_view
     cdef bint is_json
+    cdef bint takes_any_bytes
     cdef readonly size_t count
     cdef readonly int field
     cdef readonly uint64_t position

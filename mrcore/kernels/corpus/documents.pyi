@@ -43,7 +43,13 @@ class Documents:
     positions: list[int]
     places: list[int]
     def __init__(
-        self, allocate: _Allocate, names: Iterable[bytes], is_json: bool, keeps_last: bool, task: int
+        self,
+        allocate: _Allocate,
+        names: Iterable[bytes],
+        is_json: bool,
+        keeps_last: bool,
+        task: int,
+        takes_any_bytes: bool = False,
     ) -> None: ...
     def split(self, at: int, stop: int, end: int, base: int) -> int: ...
     def append_line(self, used: int, head: bytes, text: Buffer, tail: bytes) -> int: ...

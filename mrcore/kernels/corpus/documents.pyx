@@ -262,6 +262,8 @@ cdef class Documents:
         names: the names of the fields to read. The first is the id.
         is_json: whether each line is a JSON object. Otherwise each line is a text.
         keeps_last: whether to use the last value of a repeated text field, instead of failing.
+        takes_any_bytes: whether a line of plain text may be invalid UTF-8. Only the kernels of exact deduplication,
+            without normalization, accept such texts.
 
     Attributes:
         raw: the buffer into which the caller reads lines.
@@ -276,7 +278,7 @@ cdef class Documents:
         added: for each document, the JSON members that models add, or None. It is None itself if no model adds any.
     """
 
-    def __init__(self, allocate, names, bint is_json, bint keeps_last, uint64_t task):
+    def __init__(self, allocate, names, bint is_json, bint keeps_last, uint64_t task, bint takes_any_bytes=False):
         cdef int64_t[::1] ends
         self.names = tuple(names)
         if not 0 < len(self.names) <= MR_DOCUMENT_FIELDS:
@@ -297,6 +299,7 @@ cdef class Documents:
         self.path = <mr_document_path *>dispatch().document
         self.shingles = <mr_shingles_path *>dispatch().shingles
         self.is_json = is_json
+        self.takes_any_bytes = takes_any_bytes
         self.parser.keeps_last = keeps_last
         self.position = task << TASK_SHIFT
         self.begin(0)
@@ -383,13 +386,14 @@ cdef class Documents:
         cdef int fault
         cdef list faults = []
         cdef size_t size
-        cdef bint is_utf8 = False  # the whole batch is valid; one check is much faster than one per short line
+        cdef bint is_valid = False  # the whole batch is valid; one check is much faster than one per short line
         if not -1 <= field < <int>self.parser.count:
             raise ValueError(f"the field index must be -1 or below {self.parser.count}, got {field}")
         if self.count:
             size = self.rows[self.count - 1].line + self.rows[self.count - 1].size - self.rows[0].line
             self.texts.reserve(size)
-            is_utf8 = not self.is_json and field >= 0 and self.path.is_utf8(self.rows[0].line, size)
+            if not self.is_json and field >= 0:
+                is_valid = self.takes_any_bytes or self.path.is_utf8(self.rows[0].line, size)
         self.field = field
         self.parser.text = field
         for index in range(self.count):
@@ -404,7 +408,7 @@ cdef class Documents:
             elif self.reasons[index] is None and field >= 0:
                 self.parser.size = row.size - 1 - (row.size > 1 and row.line[row.size - 2] == b"\r")
                 memcpy(self.texts.bytes + used, row.line, self.parser.size)
-                fault = 0 if is_utf8 or self.path.is_utf8(row.line, self.parser.size) else MR_DOCUMENT_NOT_UTF8
+                fault = 0 if is_valid or self.path.is_utf8(row.line, self.parser.size) else MR_DOCUMENT_NOT_UTF8
             if fault:
                 faults.append((index, fault))
             else:
@@ -459,7 +463,7 @@ cdef class Documents:
         return [self.rows[index].position for index in range(self.count)]
 
     def strings(self):
-        """Returns the text of each document that is kept, and None for the others."""
+        """Returns the text of each document that is kept, and None for the others. Invalid bytes become surrogates."""
         cdef size_t index
         cdef mr_string text
         cdef list strings = [None] * self.count
@@ -467,7 +471,7 @@ cdef class Documents:
         for index in range(self.count):
             if self.reasons[index] is None:
                 text = self.text(index)
-                strings[index] = (<const char *>text.at)[:text.size].decode()
+                strings[index] = (<const char *>text.at)[:text.size].decode("utf-8", "surrogateescape")
         return strings
 
     def forget_texts(self):

@@ -72,7 +72,13 @@ class Rows(Operator, msgspec.Struct, frozen=True):
 
 
 class Documents(Rows, frozen=True):
-    """Scans the raw records of files, which a corpus stage reads in each of its passes."""
+    """Scans the raw records of files, which a corpus stage reads in each of its passes.
+
+    Attributes:
+        takes_any_bytes: lines that are not UTF-8 are valid documents, unless the job skips bad records.
+    """
+
+    takes_any_bytes: bool = False
 
     @property
     def method(self) -> str:

@@ -169,6 +169,8 @@ class Passes(StageTasks):
         """Runs all passes and shuffles, and returns the number of output files."""
         job = self.job
         self._check_before_start()
+        if job.takes_any_bytes and not self.steps.grant.skips:  # it keeps the lines that skip_bad would remove
+            self.steps.execution.record_plan_without_skips(self.index)
         for number, source in enumerate(self.stage.sources):
             if isinstance(source.read, Documents) and isinstance(source.read.form, TextLines):
                 note_text_files(source.read.paths, self.steps.sizing.splits[self.index, number].inputs)
