@@ -20,7 +20,7 @@ from mrcore.formats.registry import FORMATS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.spec import KeyExtraction
+    from mrcore.formats.text.key_extraction import KeyExtraction
     from mrcore.plan.options import ClusterPlace, EnginePlace, Options
 
 INPUT_HELP = """\
@@ -77,6 +77,13 @@ def add_keys(parser: Parser) -> argparse._ActionsContainer:
     )
     add_form(parser)
     return common
+
+
+def add_of(group: argparse._ActionsContainer) -> None:
+    """Adds ``--of``, with which a command counts whole lines instead of words."""
+    group.add_argument(
+        "--of", choices=("tokens", "lines"), default=DefaultValue("tokens"), help="what to count (default: tokens)"
+    )
 
 
 def add_form(parser: Parser) -> None:
@@ -262,9 +269,15 @@ def add_compression(group: argparse._ArgumentGroup) -> None:
 
 
 def keys_of(arguments: argparse.Namespace) -> KeyExtraction:
-    """Returns the word extraction settings, from the options of :func:`add_keys`."""
+    """Returns the key extraction settings, from the options of :func:`add_keys` and :func:`add_of`."""
+    from mrcore.formats.text.key_extraction import KeyExtraction
     from mrcore.plan.key_checks import KEEP_DOTTED_I, word_keys
 
+    if getattr(arguments, "of", None) == "lines":
+        if arguments.tokenizer != "whitespace" or arguments.stop_words is not None:
+            option = "--tokenizer" if arguments.stop_words is None else "--stop-words"
+            raise UsageError(f"{option} does not apply to --of lines: remove it")
+        return KeyExtraction("lines", arguments.lower)
     stop_words = None
     if arguments.stop_words is not None:
         from mrcore.plan.stop_words import read_words

@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.names import Target
 
 _TEXT_OPTIONS = {"--encoding", "--errors"}  # CSV options that also apply to plain text
-# The name of the key column when counts are written as rows.
 _KEY_COLUMNS = {"wordcount": "word", "top": "word", "ngrams": "ngram"}
 
 
@@ -57,6 +56,12 @@ def text_of_files(arguments: argparse.Namespace) -> Scan:
     paths = input_paths(arguments, is_table=False)
     paths.decoding = decoding_in(arguments)
     return Scan(paths, raw=arguments.compression == "none")
+
+
+def key_column_of(arguments: argparse.Namespace) -> str | None:
+    """Returns the name of the key column when the command's counts are written as rows; None if it has no counts."""
+    column = _KEY_COLUMNS.get(arguments.verb)
+    return "line" if column and getattr(arguments, "of", None) == "lines" else column
 
 
 def run_native(elements: Node, arguments: argparse.Namespace, closed: set[int]) -> int:
@@ -111,8 +116,8 @@ def _server_end(elements: Node, arguments: argparse.Namespace) -> DatasetSink:
         )
     if arguments.verb == "distinct":
         elements = _rows_of_values(elements, arguments)
-    elif arguments.verb in _KEY_COLUMNS:
-        elements = Apply(elements, "map", CountRow(_KEY_COLUMNS[arguments.verb]))
+    elif (key_column := key_column_of(arguments)) is not None:
+        elements = Apply(elements, "map", CountRow(key_column))
     return server_sink(Dataset[object](elements), arguments)
 
 
@@ -180,7 +185,7 @@ def _rows_of_values(values: Node, arguments: argparse.Namespace) -> Node:
 
 def _output_for_pairs(pairs: Node, arguments: argparse.Namespace, target: Target) -> tuple[Node, str]:
     """Returns the plan node and the format for writing pairs. Counts become rows if a table format is requested."""
-    key_column = _KEY_COLUMNS.get(arguments.verb)
+    key_column = key_column_of(arguments)
     form = arguments.to or (target.format if key_column and target.format in COLUMNAR else "")
     if not form:
         alternative = "--to jsonl" if key_column is None else "--to " + target.format

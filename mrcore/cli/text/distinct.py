@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import argparse
 
-from mrcore.cli.arguments.options import add_common, add_keys, add_verb, keys_of
+from mrcore.cli.arguments.options import add_common, add_keys, add_of, add_verb, keys_of
 from mrcore.cli.arguments.server_options import add_server_output, add_topic_input
-from mrcore.cli.parser import Commands, DefaultValue
+from mrcore.cli.parser import Commands
 from mrcore.errors import UsageError
 
 _EXAMPLES = """\
@@ -26,9 +26,7 @@ def add_parser(verbs: Commands) -> None:
     parser = add_verb(verbs, "distinct [options] [PATH ...]", "count distinct words or lines", _EXAMPLES, about=about)
     parser.set_defaults(run=run)
     common = parser.common
-    common.add_argument(
-        "--of", choices=("tokens", "lines"), default=DefaultValue("tokens"), help="what to count (default: tokens)"
-    )
+    add_of(common)
     common.add_argument("--values", action="store_true", help="print the values, one per line, instead of their number")
     common.add_argument("--approx", action="store_true", help="estimate the number with HyperLogLog (error 0.81%%)")
     add_keys(parser)
@@ -40,15 +38,9 @@ def add_parser(verbs: Commands) -> None:
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs ``mrcore distinct`` and returns the exit status."""
     from mrcore.cli.jobs.graph_run import run_native, text_of
-    from mrcore.engine.spec import KeyExtraction
     from mrcore.plan.nodes import Distinct, Size, Tokens
 
     keys = keys_of(arguments)
-    if arguments.of == "lines":
-        if arguments.tokenizer != "whitespace" or arguments.stop_words is not None:
-            option = "--tokenizer" if arguments.stop_words is None else "--stop-words"
-            raise UsageError(f"{option} does not apply to --of lines: remove it")
-        keys = KeyExtraction("lines", arguments.lower)
     if arguments.values and arguments.approx:
         raise UsageError("--approx only estimates the number of values: remove --approx or --values")
     values = Distinct(Tokens(text_of(arguments), keys), arguments.approx)

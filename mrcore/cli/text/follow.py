@@ -185,6 +185,7 @@ def _sink_of(keys: KeyExtraction, text: Node, arguments: argparse.Namespace) -> 
 
 def _server_sink_of(words: Node, arguments: argparse.Namespace) -> Sink:
     """Returns the sink that writes changed word counts to a topic or a table. The default key is the word."""
+    from mrcore.cli.jobs.graph_run import key_column_of
     from mrcore.cli.servers.datasets import server_sink
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.expr.expressions import col
@@ -193,9 +194,11 @@ def _server_sink_of(words: Node, arguments: argparse.Namespace) -> Sink:
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Apply
 
-    rows = Dataset[object](Apply(words, "map", Named((Column("word", "string"),))))
-    counts = rows.group_by("word").agg(count=AGGREGATES["count"].build(None)).changes(every=arguments.every or "1s")
-    arguments.output_key = arguments.output_key or ["word"]
+    key = key_column_of(arguments)
+    assert key is not None
+    rows = Dataset[object](Apply(words, "map", Named((Column(key, "string"),))))
+    counts = rows.group_by(key).agg(count=AGGREGATES["count"].build(None)).changes(every=arguments.every or "1s")
+    arguments.output_key = arguments.output_key or [key]
     if arguments.min_count > 1:
         counts = counts.where(col("count") >= arguments.min_count)
     return server_sink(counts, arguments)

@@ -1,10 +1,10 @@
-"""``mrcore wordcount`` and ``mrcore top``: count how often each word occurs."""
+"""``mrcore wordcount`` and ``mrcore top``: count how often each word or line occurs."""
 
 from __future__ import annotations
 
 import argparse
 
-from mrcore.cli.arguments.options import add_common, add_keys, add_selection, add_verb, keys_of
+from mrcore.cli.arguments.options import add_common, add_keys, add_of, add_selection, add_verb, keys_of
 from mrcore.cli.arguments.server_options import add_server_output, add_topic_input
 from mrcore.cli.parser import Commands
 from mrcore.cli.text.follow import add_follow, check_follows, follow
@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 _EXAMPLES = """\
 mrcore wordcount --top 20 book.txt
 mrcore wordcount --lower --tokenizer unicode -o counts/ corpus/
+mrcore wordcount --of lines urls.txt
 zcat logs.gz | mrcore wordcount
 mrcore wordcount --follow --every 1s app.log
 """
@@ -26,6 +27,7 @@ def add_parser(verbs: Commands) -> None:
     about = "Count words exactly and print 'word TAB count' lines, sorted bytewise by word."
     parser = add_verb(verbs, "wordcount [options] [PATH ...]", "count words", _EXAMPLES, about=about)
     parser.set_defaults(run=run)
+    add_of(parser.common)
     add_selection(add_keys(parser))
     add_common(parser)
     add_topic_input(parser)
@@ -40,6 +42,7 @@ def add_parser(verbs: Commands) -> None:
     )
     top_parser.set_defaults(run=run, min_count=1, follow=False, every=None, state=None)
     top_parser.add_argument("top", type=int, metavar="K", help="number of words")
+    add_of(top_parser.common)
     add_keys(top_parser)
     add_common(top_parser, parts=False)
     add_topic_input(top_parser)
@@ -54,7 +57,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def count(keys: KeyExtraction, arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Counts the input's words or n-grams, and writes the counts selected by ``--min-count`` and ``--top``.
+    """Counts the input's words, lines or n-grams, and writes the counts selected by ``--min-count`` and ``--top``.
 
     Returns the exit status.
     """

@@ -1,6 +1,7 @@
 """wordcount as a user sees it: every kind of input and output, every option."""
 
 import base64
+import gzip
 import json
 import os
 from collections import Counter
@@ -272,3 +273,35 @@ def test_splitting_by_file_gives_one_map_task_per_file(shell):
     done = shell.run("wordcount", "--split", "file", "-R", "10", "-j", "2", "--json", "-o", "out", "f?")
     counters = json.loads(done.out)["counters"]
     assert (counters["map_tasks"], counters["reduce_tasks"], counters["tokens"]) == (8, 10, 28)
+
+
+LINES = b"b a\n\n\ncaf\xe9\r\nB a\ncaf\xe9\n\tx\n" + b"long " * 40_000 + b"\n\nb a"
+
+
+@pytest.mark.parametrize("options", ["-j 0 in.txt", "-j 2 --split 4K in.txt", "in.txt.gz", "-"])
+def test_wordcount_of_lines_counts_every_line_as_sort_and_uniq_do(shell, options):
+    shell.write("in.txt", LINES)
+    shell.write("in.txt.gz", gzip.compress(LINES))
+    done = shell.run("wordcount", "--of", "lines", *options.split(), stdin_bytes=LINES if options == "-" else None)
+    assert done.out == b"".join([b"%b\t%d\n" % pair for pair in sorted(Counter(LINES.split(b"\n")).items())])
+
+
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        ("top 2", b"\t3\nb a\t2\n"),
+        ("top 2 --lower", b"\t3\nb a\t3\n"),
+        ("wordcount --min-count 2", b"\t3\nb a\t2\n"),
+        ("wordcount --top 2 --to jsonl", b'{"line":"","count":3}\n{"line":"b a","count":2}\n'),
+        ("wordcount --min-count 2 --follow --drain --every 1h", b"\t3\nb a\t2\n"),
+    ],
+)
+def test_counts_of_lines_take_the_other_options(shell, words, expected):
+    shell.write("in.txt", LINES + b"\n")
+    assert shell.run(*words.split(), "--of", "lines", "in.txt").out == expected
+
+
+@pytest.mark.parametrize("option", ["--tokenizer=ascii", "--stop-words=english"])
+def test_counts_of_lines_refuse_the_options_of_words(shell, option):
+    done = shell.run("top", "1", "--of", "lines", option, shell.write("in.txt", b"a\n"))
+    assert done.failed(2, f"{option.partition('=')[0]} does not apply to --of lines")
