@@ -1,9 +1,12 @@
-"""Builds the installation advice for errors about a missing optional dependency (an extra).
+"""Builds the installation advice for errors about a missing optional dependency, such as an extra.
 
-mrcore is not on any package index, so ``pip install 'mrcore[arrow]'`` could fetch an unrelated package. For a checkout,
-the advice installs the extra from that directory. After installation from a wheel or a URL, it lists the extra's
-requirements instead, which leaves mrcore itself unchanged: the wheel may have been deleted, and the URL may contain
-credentials or point to a newer commit.
+The command must reach the environment that runs mrcore. A bare ``pip install`` does so only if that environment has pip
+and is activated, which is not the case after ``uv tool install`` or ``pipx install``.
+
+mrcore is not on any package index, so ``pip install 'mrcore[arrow]'`` could fetch an unrelated package. For a checkout
+in an activated environment, the advice installs the extra from that directory. Otherwise it lists the extra's
+requirements, which leaves mrcore itself unchanged: a wheel may have been deleted, and a URL may contain credentials or
+point to a newer commit.
 """
 
 from __future__ import annotations
@@ -11,30 +14,67 @@ from __future__ import annotations
 import functools
 import os
 import re
+import sys
 
 _EXTRA_REQUIREMENT = r"""(?P<requirement>.+?) *(?:;| and) *extra *== *["'](?P<extra>[\w.-]+)["']"""
 """Matches a ``Requires-Dist`` line of an extra. The requirement keeps its other markers, for pip to evaluate."""
+_ACTIVE_PIP = "pip install"
 
 
 @functools.cache
 def install_advice(extra: str) -> str:
     """Returns the command that adds an extra to this installation, and where to run it if that matters."""
-    in_checkout = f"pip install '.[{extra}]' in mrcore's checkout"
-    if _is_checkout(os.path.abspath(os.path.join(__file__, "../../.."))):
-        return in_checkout
     import importlib.metadata
-    import shlex
 
+    in_checkout = f"{install_command(f'.[{extra}]')} in mrcore's checkout"
     try:
         distribution = importlib.metadata.distribution("mrcore")
     except importlib.metadata.PackageNotFoundError:  # the package was copied without its metadata
         return in_checkout
-    source_directory = _source_folder(distribution.read_text("direct_url.json"))
-    if source_directory is not None and _is_checkout(source_directory):
+    folders = (os.path.join(__file__, "../../.."), _source_folder(distribution.read_text("direct_url.json")))
+    if _installer() == _ACTIVE_PIP and any(folder and _is_checkout(os.path.abspath(folder)) for folder in folders):
         return in_checkout
     matches = [re.fullmatch(_EXTRA_REQUIREMENT, line) for line in distribution.requires or ()]
     requirements = [match["requirement"] for match in matches if match and match["extra"] == extra]
-    return f"pip install {shlex.join(requirements)} (mrcore's extra {extra!r})" if requirements else in_checkout
+    return f"{install_command(*requirements)} (mrcore's extra {extra!r})" if requirements else in_checkout
+
+
+def install_command(*arguments: str) -> str:
+    """Returns the shell command that runs ``pip install`` with these arguments, in the environment of this process."""
+    import shlex
+
+    return f"{_installer()} {shlex.join(arguments)}"
+
+
+def _installer() -> str:
+    """Returns the equivalent of ``pip install`` for the environment of this process."""
+    import shlex
+    import shutil
+
+    python = shlex.quote(sys.executable)
+    with_uv = f"uv pip install --python {python}"
+    if os.path.isfile(os.path.join(sys.prefix, "pipx_metadata.json")):
+        # 'pipx inject' ignores the markers of requirements, and so would install packages for other Pythons.
+        return f"pipx runpip {shlex.quote(os.path.basename(sys.prefix))} install"
+    if os.path.isfile(os.path.join(sys.prefix, "uv-receipt.toml")):
+        return with_uv  # 'uv tool install --with' would need mrcore's source again
+    pip_on_path = shutil.which("pip")
+    if _has_module("pip"):
+        is_active = pip_on_path is not None and os.path.dirname(pip_on_path) == os.path.dirname(sys.executable)
+        return _ACTIVE_PIP if is_active else f"{python} -m pip install"
+    if shutil.which("uv"):
+        return with_uv
+    if _has_module("ensurepip"):
+        return f"{python} -m ensurepip && {python} -m pip install"
+    return f"pip --python {python} install" if pip_on_path else with_uv
+
+
+def _has_module(name: str) -> bool:
+    try:
+        __import__(name)
+    except ImportError:
+        return False
+    return True
 
 
 def _source_folder(direct_url: str | None) -> str | None:

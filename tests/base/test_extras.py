@@ -1,6 +1,7 @@
 """The advice for a missing extra fits the way in which mrcore was installed."""
 
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -20,7 +21,7 @@ Requires-Dist: isal>=1.6; extra == "test"
 REQUIREMENTS = """pip install 'isal>=1.6' 'backports.zstd>=1.0; python_version < "3.14"' (mrcore's extra 'fast')"""
 
 
-def advice(site, direct_url):
+def advice(site, direct_url, installer="pip install"):
     """Returns the advice of a copy of the module that is installed in a folder, with a record of its origin."""
     for name, text in {
         "mrcore/__init__.py": "",
@@ -32,7 +33,10 @@ def advice(site, direct_url):
         if text is not None:
             (site / name).write_text(text)
     shutil.copy(extras.__file__, site / "mrcore/base")
-    code = "from mrcore.base.extras import install_advice; print(install_advice('fast'), end='')"
+    code = (
+        "from mrcore.base import extras; extras._installer = lambda: "
+        f"{installer!r}; print(extras.install_advice('fast'), end='')"
+    )
     return subprocess.run([sys.executable, "-S", "-c", code], cwd=site, capture_output=True, text=True).stdout
 
 
@@ -57,3 +61,31 @@ def test_install_advice_names_the_extra_in_a_checkout(tmp_path):
     (checkout / "mrcore" / "version.py").touch()
     direct_url = json.dumps({"url": checkout.as_uri(), "dir_info": {}})
     assert advice(tmp_path / "site", direct_url) == "pip install '.[fast]' in mrcore's checkout"
+    # Another installer would build mrcore again, or replace an installation that it does not manage.
+    assert advice(tmp_path / "site", direct_url, "uv pip install") == f"uv {REQUIREMENTS}"
+
+
+@pytest.mark.parametrize(
+    ("files", "modules", "expected"),
+    [
+        ("env/bin/pip", "pip", "pip install"),
+        ("other/pip", "pip", "{python} -m pip install"),
+        ("env/pipx_metadata.json other/pip", "pip", "pipx runpip env install"),
+        ("env/uv-receipt.toml other/pip", "ensurepip", "uv pip install --python {python}"),
+        ("other/uv other/pip", "ensurepip", "uv pip install --python {python}"),
+        ("other/pip", "ensurepip", "{python} -m ensurepip && {python} -m pip install"),
+        ("other/pip", "", "pip --python {python} install"),
+    ],
+)
+def test_the_install_command_reaches_the_environment_of_this_process(tmp_path, monkeypatch, files, modules, expected):
+    root = tmp_path / "my tools"
+    for name in files.split():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).touch(0o755)
+    monkeypatch.setattr(sys, "prefix", str(root / "env"))
+    monkeypatch.setattr(sys, "executable", str(root / "env/bin/python"))
+    monkeypatch.setenv("PATH", f"{root / 'env/bin'}{os.pathsep}{root / 'other'}")
+    for name in ("pip", "ensurepip"):
+        monkeypatch.setitem(sys.modules, name, os if name == modules else None)
+    command = expected.format(python=f"'{sys.executable}'")
+    assert extras.install_command("botocore[crt]") == f"{command} 'botocore[crt]'"

@@ -29,7 +29,9 @@ def import_polars() -> Any:
     try:
         import polars
     except ImportError as error:
-        raise UsageError(f"Polars is not installed: pip install polars ({error})") from error
+        from mrcore.base.extras import install_command
+
+        raise UsageError(f"Polars is not installed: {install_command('polars')} ({error})") from error
     return polars
 
 

@@ -12,7 +12,7 @@ import threading
 import time
 from typing import TypeVar
 
-from mrcore.base.extras import install_advice
+from mrcore.base.extras import install_advice, install_command
 from mrcore.base.notes import note
 from mrcore.base.urls import StoredObject, is_http, split_url, without_secrets
 from mrcore.errors import (
@@ -113,7 +113,7 @@ def _store(url: str, *, renew: bool = False) -> tuple[Store, float]:
             except ImportError as error:
                 package = (error.name or "it").partition(".")[0]
                 is_in_extra = package in ("obstore", "botocore", "hdfs_native")
-                remedy = install_advice("stores") if is_in_extra else f"pip install {package}"
+                remedy = install_advice("stores") if is_in_extra else install_command(package)
                 usage_error = UsageError(f"{shown(url)} needs a library: {error.name or error}: {remedy}")
                 raise local_fault(usage_error) from None
         return cached

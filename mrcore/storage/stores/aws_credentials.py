@@ -232,9 +232,10 @@ def _chain_error(error: Exception, problem: str, *, has_worked: bool) -> OSError
     code = type(error).__name__
     has_no_response = isinstance(error, exceptions.ConnectionError | exceptions.HTTPClientError)
     if isinstance(error, exceptions.MissingDependencyException):  # aws login signs with the AWS Common Runtime
-        return PermissionError(
-            f"{problem}: {code}: this kind of credential needs a library: pip install 'botocore[crt]'"
-        )
+        from mrcore.base.extras import install_command
+
+        remedy = install_command("botocore[crt]")
+        return PermissionError(f"{problem}: {code}: this kind of credential needs a library: {remedy}")
     if isinstance(error, exceptions.ClientError):
         status = error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
         code = shown(str(error.response.get("Error", {}).get("Code", ""))[:60])

@@ -157,9 +157,10 @@ class Sftp(FsspecStore):
 
         super().__init__(root, settings, kind)
         if not hasattr(sys.modules[kind.__module__], "HOST_KEY_POLICIES"):
-            raise UsageError(
-                f"the installed fsspec cannot check the host key of {shown(root)}: pip install --upgrade fsspec"
-            )
+            from mrcore.base.extras import install_command
+
+            remedy = install_command("--upgrade", "fsspec")
+            raise UsageError(f"the installed fsspec cannot check the host key of {shown(root)}: {remedy}")
         self._timeout_s = read_timeout(self.options)
         self._known_hosts_files = (
             [str(self.options.pop("known_hosts"))] if "known_hosts" in self.options else _KNOWN_HOSTS
