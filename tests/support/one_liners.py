@@ -119,7 +119,7 @@ RDD = [
     OneLiner("numbers.take(3)", "numbers.take(3)"),
     OneLiner("numbers.isEmpty()", "numbers.is_empty()"),
     OneLiner("words.reduce(add)", "words.reduce(add)"),
-    OneLiner("numbers.fold(0, add)", "numbers.reduce(add, default=0)"),
+    OneLiner("numbers.fold(0, add)", "numbers.reduce(mr.Aggregate(0, add, add))"),
     OneLiner(
         "words.aggregate(0, lambda n, word: n + len(word), add)",
         "words.reduce(mr.Aggregate(0, lambda n, word: n + len(word), add))",

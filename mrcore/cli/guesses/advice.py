@@ -18,6 +18,7 @@ from mrcore.cli.guesses.recipes import (
     is_inverted,
     is_names,
     is_table,
+    lines_per_file,
     output_format,
 )
 from mrcore.cli.overview import COMMANDS
@@ -58,8 +59,10 @@ def for_unknown_command(words: Sequence[str]) -> str | None:
         recipes = (*[recipe for recipe in recipes if recipe in (known.PUT, known.RENAME)], known.CHAIN)
     elif name == "stats1" and "-g" not in rest:
         recipes = (known.TOTALS,)
-    elif name == "uniq" and ("-c" in rest or "--count" in rest):
+    elif name == "uniq" and any(word == "--count" or re.fullmatch("-[a-z]*c[a-z]*", word) for word in rest):
         recipes = (known.FREQUENCIES, known.LINE_FREQUENCIES)
+    elif name == "split" and lines_per_file(rest):
+        recipes = (known.SPLIT_LINES,)
     elif any(word.partition("=")[0] in known.GROUPING for word in rest):
         recipes = _find_recipes(known.GROUPED, name) or recipes
     elif recipes == (known.SELECT,) and is_inverted(rest):
@@ -69,7 +72,10 @@ def for_unknown_command(words: Sequence[str]) -> str | None:
     elif not recipes and "." in name and is_file(typed_name):
         recipes = (known.RUN,) if name.endswith(".py") else (known.HEAD, known.HEAD_LINES)
         rest.insert(0, typed_name)
-    return f"bad usage: unknown command {typed_name!r}: {format_advice(recipes, rest)}" if recipes else None
+    if not recipes:
+        return None
+    caveat = f"{known.CAVEATS[typed_name]}; " if typed_name in known.CAVEATS else ""
+    return f"bad usage: unknown command {typed_name!r}: {caveat}{format_advice(recipes, rest)}"
 
 
 def for_bad_usage(

@@ -16,10 +16,18 @@ class Recipe(NamedTuple):
     command: str
 
 
+SPLIT_PROGRAM = (
+    "import mrcore as mr; lines = mr.read_text({path!r}); files = max(1, -(-lines.size() // {lines})); "
+    "lines.with_index().partition_by(files, lambda index, files: index // {lines}).values().write_text('parts/')"
+)
+"""The equivalent of ``split -l``."""
+
 EXAMPLES = {
     "table": "sales.csv",
     "text": "book.txt",
     "two_tables": "sales.csv countries.csv",
+    "first_text": "book.txt",
+    "second_text": "visits.txt",
     "columns": "country,amount",
     "kept": "country,amount",  # the columns to keep; the user named the ones to drop
     "key": "country",
@@ -34,6 +42,7 @@ EXAMPLES = {
     "put": """"import mrcore as mr; mr.read_csv('sales.csv').with_columns(twice=mr.col('amount') * 2)"""
     """.write_csv('out.csv')\"""",
     "rename": """"import mrcore as mr; mr.read_csv('sales.csv').rename({'amount': 'price'}).write_csv('out.csv')\"""",
+    "split_text": f'"{SPLIT_PROGRAM.format(path="book.txt", lines=1000)}"',
     "job": "count.py book.txt",
     "streaming": "-input book.txt -output out -mapper cat -reducer uniq",
 }
@@ -45,6 +54,7 @@ FILTER = Recipe("filter rows", "mrcore convert --where {condition} {table}")
 SEARCH = Recipe("search lines", "mrcore grep {pattern} {text}")
 SORT = Recipe("sort rows by columns", "mrcore convert --sort {order} {table}")
 UNIQUE_ROWS = Recipe("remove duplicate rows", "mrcore convert --unique {table}")
+FIRST_LINES = Recipe("keep the first copy of each line", "mrcore dedup --format text {text}")
 UNIQUE_LINES = Recipe("sort lines and remove duplicates", "mrcore sort -u {text}")
 VALUES = Recipe("list the distinct values of a column", "mrcore convert --select {key} --unique {table}")
 FIRST_OF_KEY = Recipe(
@@ -57,7 +67,7 @@ COUNT_WORDS = Recipe("count each word", "mrcore wordcount {text}")
 FREQUENCIES = Recipe(
     "count each value of a column", "mrcore aggregate --by {key} --agg count --sort count:desc {table}"
 )
-LINE_FREQUENCIES = Recipe("count each line", "mrcore wordcount --tokenizer 'regex:.+' {text}")
+LINE_FREQUENCIES = Recipe("count each line", "mrcore wordcount --of lines {text}")
 GROUP = Recipe(
     "group rows (--agg also takes sum:COLUMN and others)", "mrcore aggregate --by {key} --agg {aggregates} {table}"
 )
@@ -91,6 +101,11 @@ TO_JSON = Recipe("convert to JSON Lines", "mrcore convert --to jsonl {table}")
 TO_PARQUET = Recipe("convert to Parquet", "mrcore convert -o out.parquet {table}")
 JOIN = Recipe("join two tables", "mrcore join --on {key} {two_tables}")
 DIFFERENCE = Recipe("find the keys that a second table lacks", "mrcore join --how anti --on {key} {two_tables}")
+LINE_DIFFERENCE = Recipe(
+    "print the lines of the first file that the second one lacks",
+    "mrcore grep -a -v -x -F -f {second_text} {first_text}",
+)
+SPLIT_LINES = Recipe("write a fixed number of lines to each file in parts/", "python -c {split_text}")
 PARTITION = Recipe("write a directory for each value", "mrcore convert --partition-by {key} -o parts/ {table}")
 RUN = Recipe("run a job written in Python", "mrcore run {job}")
 TRANSFORM = Recipe("change rows or lines in other ways, with a job written in Python", RUN.command)
@@ -115,7 +130,7 @@ COMMANDS: dict[str, tuple[Recipe, ...]] = {
     "awk gawk jq mlr miller xsv qsv csvtk csvkit": (SELECT, FILTER, GROUP),
     "sql query q duckdb sqlite sqlite3 csvsql sqlp hive": (QUERY,),
     "order orderby order-by sortby sort-by csvsort extsort": (SORT,),
-    "uniq unique dedupe deduplicate drop-duplicates extdedup": (UNIQUE_LINES, UNIQUE_ROWS),
+    "uniq unique dedupe deduplicate drop-duplicates extdedup": (FIRST_LINES, UNIQUE_LINES, UNIQUE_ROWS),
     "wc": (COUNT_LINES, COUNT_WORDS, COUNT_ROWS),
     "count len nrows size": (COUNT_ROWS, COUNT_LINES, COUNT_WORDS),
     "freq frequency frequencies value-counts count-distinct most-frequent tally hist": (FREQUENCIES, LINE_FREQUENCIES),
@@ -132,12 +147,13 @@ COMMANDS: dict[str, tuple[Recipe, ...]] = {
     "json jsonl tojson tojsonl to-json csvjson csv2json": (TO_JSON,),
     "parquet to-parquet csv2parquet export copy cp to": (TO_PARQUET,),
     "merge csvjoin lookup": (JOIN,),
-    "diff comm except": (DIFFERENCE,),
+    "diff comm except": (LINE_DIFFERENCE, DIFFERENCE),
     "put mutate": (PUT,),
     "rename": (RENAME,),
     "apply replace sed tr insert update explode unnest melt unpivot reshape transpose": (TRANSFORM,),
     "nlargest topk top-k": (TOP_ROWS, TOP_WORDS),
-    "split partition": (PARTITION,),
+    "split": (SPLIT_LINES, PARTITION),
+    "partition": (PARTITION,),
     "map reduce mapreduce map-reduce mr mrjob python exec spark-submit": (RUN, STREAMING),
     "hadoop jar mapred yarn hadoop-streaming pipe": (STREAMING,),
     "hdfs fs dfs": (READ_URL,),
@@ -149,6 +165,12 @@ COMMANDS: dict[str, tuple[Recipe, ...]] = {
     **_BY_AGGREGATE,
 }
 """The recipes for commands that mrcore lacks. Each key is a space-separated list of command names."""
+CAVEATS = {
+    "uniq": "uniq merges only adjacent lines, but mrcore compares all lines of the input",
+    "diff": "unlike diff, mrcore ignores the order of lines and how often they occur, and compares in one direction",
+    "split": "mrcore divides large files among its workers itself, so its input needs no splitting",
+}
+"""How the recipes differ from the shell's command of this name."""
 GROUPED: dict[str, tuple[Recipe, ...]] = {
     "count len nrows size": (FREQUENCIES,),
     "uniq unique": (VALUES, FIRST_OF_KEY),
@@ -275,6 +297,7 @@ IMPLIED: dict[Recipe, str] = {
     COUNT_ROWS: "-l --lines",
     FREQUENCIES: "-c --count",
     LINE_FREQUENCIES: "-c --count",
+    SPLIT_LINES: "-l --lines",
     UNIQUE_ROWS: "-a",
     SCHEMA: "--names -n",
 }

@@ -46,10 +46,13 @@ def omitted(pairs: Sequence[tuple[str, str]], recipe: known.Recipe, command: str
         return []
     suggested = shlex.split(command)[1:]
     words = [word for _, word in pairs]
+    if recipe == known.SPLIT_LINES:  # its program contains the file and the number of lines
+        numbers = [re.fullmatch(r"(?:-l?)?0*(\d+)", word) for word in words]
+        suggested += [number[0] for number in numbers if number and f"// {number[1]})" in command]
     missing = []
     for index, (previous, word) in enumerate(pairs):
         value = words[index + 1] if index + 1 < len(words) else ""
-        if word.startswith("-") and not re.fullmatch(r"-n?\d+", word):
+        if word.startswith("-") and not re.fullmatch(r"-[nl]?\d+", word):
             is_covered = _has_option(suggested, recipe, word, value)
         else:
             is_covered = _has_value(suggested, word) or (previous == "-a" and _has_functions(suggested, word))

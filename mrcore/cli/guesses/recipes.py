@@ -6,7 +6,7 @@ import os
 import re
 import shlex
 
-from mrcore.cli.guesses.equivalents import DESCENDING, EXAMPLES, GROUPING, LIMITS, RENAMED
+from mrcore.cli.guesses.equivalents import DESCENDING, EXAMPLES, GROUPING, LIMITS, RENAMED, SPLIT_PROGRAM
 from mrcore.cli.guesses.omissions import omitted
 from mrcore.cli.guesses.translations import aggregates_of, assignment_of, condition_of, program_of, renaming_of
 
@@ -62,6 +62,12 @@ def is_inverted(words: Sequence[str]) -> bool:
     return any(word in _INVERTING for word in words)
 
 
+def lines_per_file(words: Sequence[str]) -> int:
+    """Returns the number of lines that an option of ``split`` asks for, such as ``-l 500``; 0 if none does."""
+    match = re.search(r"(?<!\S)(?:-l ?|--lines[ =]|-)([0-9]{1,18})(?!\S)", " ".join(words))
+    return int(match[1]) if match else 0
+
+
 def output_format(words: Sequence[str]) -> str:
     """Returns the format that an option asks for, as a value of ``--to``; empty if none does."""
     for before, word in _pairs_in(words):
@@ -86,7 +92,7 @@ def format_advice(recipes: Sequence[Recipe], words: Sequence[str]) -> str:
     """
     values = _values_in(words)
     kind = "table" if "table" in values else "text"
-    matching = [recipe for recipe in recipes if kind in values and f"{{{kind}}}" in recipe.command]
+    matching = [recipe for recipe in recipes if kind in values and f"{kind}}}" in recipe.command]
     return "; ".join([_sentence(recipe, values, words) for recipe in matching or recipes])
 
 
@@ -174,6 +180,11 @@ def _values_in(words: Sequence[str]) -> dict[str, str]:
         values["job"] = shlex.join(files)
     elif files:
         values["text"] = shlex.join(files)
+        if len(files) == 2:
+            values["first_text"] = shlex.quote(files[0])
+            values["second_text"] = shlex.quote(files[1])
+        if len(files) == 1 and (lines := lines_per_file(words)):
+            values["split_text"] = _quoted(SPLIT_PROGRAM.format(path=files[0], lines=lines))
         if all(map(is_table, files)):
             values["table"] = values["text"]
             values |= {"two_tables": values["text"]} if len(files) == 2 else {}

@@ -41,7 +41,7 @@ OF_ELEMENTS = {
     "compute collectWithJobGroup toLocalIterator": "write collect()",
     "foreach": "write map(f).size(); a task that is repeated calls f again",
     "foreachPartition": "write map_partitions(lambda part: [f(part)]).size(); a task that is repeated calls f again",
-    "fold": "write reduce(f, default=zero)",
+    "fold": "write reduce(mr.Aggregate(zero, f, f)); without a zero, write reduce(f)",
     "treeReduce": "write reduce(f)",
     "aggregate treeAggregate": "write reduce(mr.Aggregate(zero, add, merge))",
     "reduction": "write g(dataset.map_partitions(lambda part: [f(part)]).collect())",

@@ -20,6 +20,7 @@ FILES = {
     "sales.csv": b"country,amount\nDE,20\nFR,3\n",
     "countries.csv": b"country,name\nDE,Germany\n",
     "book.txt": b"whales\nwhales\n",
+    "visits.txt": b"ann /home 120\n",
     "a.csv": b"k,n\na,1\nb,20\na,3\n",
     "b.csv": b"k,m\na,x\n",
     "a.jsonl": b'{"k":"a","n":1}\n',
@@ -46,8 +47,10 @@ GUESSES = {
     "rg be t.txt": "grep be t.txt",
     "awk '{print $1}' a.csv": "convert --select country,amount sales.csv",
     "jq .k a.jsonl": "convert --select country,amount sales.csv",
-    "uniq t.txt": "sort -u t.txt",
-    "uniq -c t.txt": "wordcount --tokenizer 'regex:.+' t.txt",
+    "uniq t.txt": "dedup --format text t.txt",
+    "uniq -c t.txt": "wordcount --of lines t.txt",
+    "diff t.txt book.txt": "grep -a -v -x -F -f book.txt t.txt",
+    "split a.csv": "convert --partition-by",
     "uniq a.csv": "convert --unique a.csv",
     "wc -l t.txt": "grep -c '' t.txt",
     "count a.csv": "aggregate --agg count a.csv",
@@ -170,6 +173,40 @@ def test_each_example_runs(shell, recipe):
     else:
         (command,) = commands_in(advice)
         check_runs(shell, command)
+
+
+def advised_by(shell, words):
+    """Returns the message for an unknown command, and the output of the first command that it advises."""
+    message = shell.run(*words.split()).err.decode()
+    command = re.search(r'run: (python -c ".*"|mrcore [^;\n]*)', message)[1]
+    done = shell.sh(re.sub("^python", '"$PYTHON" -P', command))
+    assert done.status == 0, done
+    return message, done.out
+
+
+@pytest.mark.parametrize(
+    ("words", "expected", "caveat"),
+    [
+        ("uniq odd.txt", b"b\n\ncaf\xe9\na b\n", "only adjacent lines"),
+        ("uniq -c odd.txt", b"\t2\na b\t1\nb\t2\ncaf\xe9\t1\n", "only adjacent lines"),
+        ("diff odd.txt other.txt", b"caf\xe9\na b\n", "ignores the order of lines"),
+    ],
+)
+def test_the_advice_for_a_tool_of_the_shell_keeps_all_lines_and_says_how_it_differs(shell, words, expected, caveat):
+    shell.write("odd.txt", b"b\nb\n\n\ncaf\xe9\na b\n")
+    shell.write("other.txt", b"a\nb\n\nc.f.\n")
+    message, printed = advised_by(shell, words)
+    assert printed == expected
+    assert caveat in message and "leaves out" not in message
+
+
+@pytest.mark.parametrize("option", ["-l 2", "-l2", "--lines=2", "-2"])
+def test_the_advice_for_split_writes_the_same_pieces(shell, option):
+    shell.write("odd.txt", b"z\n\ncaf\xe9\r\na\tb\nz\n")
+    message, _ = advised_by(shell, f"split {option} odd.txt")
+    parts = sorted((shell.folder / "parts").glob("part-*"))
+    assert [part.read_bytes() for part in parts] == [b"z\n\n", b"caf\xe9\r\na\tb\n", b"z\n"]
+    assert "leaves out" not in message
 
 
 def test_no_table_has_what_exists_or_has_a_name_twice():

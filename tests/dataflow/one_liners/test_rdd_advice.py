@@ -152,3 +152,13 @@ def test_advice_for_arguments_runs(call, name):
     datasets = {"numbers": mr.from_items([2, 1]), "pairs": mr.from_items([("a", 1)]), "words": mr.from_items(["a"])}
     message = error_of(lambda: eval(call, {"mr": mr, **datasets}))
     follow(message, name, datasets.get(call.partition(".")[0]), path="book.txt")
+
+
+@pytest.mark.parametrize(("items", "expected"), [([3, 1, 3], {1, 3}), ([3], {3}), ([], set())])
+def test_the_advice_for_fold_allows_a_state_of_another_type(items, expected):
+    def add(state, more):
+        return state | (more if isinstance(more, set) else {more})
+
+    dataset = mr.from_items(items)
+    advice = error_of(lambda: dataset.fold).partition("; ")[0]
+    assert follow(advice, "fold", dataset, zero=set(), f=add) == [expected]
