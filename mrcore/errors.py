@@ -36,6 +36,7 @@ class MrcoreError(Exception):
     exit_code = 1
     _is_local = False  # the failure may be specific to this machine
     _exceeds_skip_limit = False  # a retry would find the same bad records
+    _is_from_job = False  # a job that was started in Python raised it, and not the call that planned the job
     _is_fenced = False  # another driver has taken over the output
     # Whether the job may be rerun with types inferred from all rows; None if no job has run.
     _may_widen: bool | None = None
@@ -179,6 +180,8 @@ class UserCodeError(MrcoreError):
 
 class SerializationError(MrcoreError):
     """A user's object or function cannot be pickled or unpickled."""
+
+    user_traceback = ""  # the user's frames, if a worker failed to import one of their modules
 
 
 class CorruptionError(MrcoreError):

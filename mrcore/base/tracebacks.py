@@ -1,4 +1,4 @@
-"""Formats an mrcore error for IPython and Jupyter: only the user's own frames, followed by the message."""
+"""Reduces tracebacks to the user's own frames: those of failed imports, and those that IPython and Jupyter show."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import sys
 import traceback
 
 FRAMES_MAX = 3  # frames shown for the failed function, and again for the calls that started its job
+_IMPORT_SYSTEM = ("<frozen importlib.", os.path.join(os.path.dirname(os.__file__), "importlib", "__init__.py"))
 _HEADING = "Traceback (most recent call last):"
 _FRAME = re.compile(r'^  File "(.+)", line (\d+), in (.+)\n(?:    (.*)$)?', re.MULTILINE)
 
@@ -45,6 +46,25 @@ def render(error: Exception) -> list[str]:
             ": see its traceback", "" if shows_all_frames else ": the error's user_traceback has all frames"
         )
     return [*lines, f"{type(error).__name__}: {message}", *notes]
+
+
+def is_of_import(report: traceback.TracebackException) -> bool:
+    """Whether an exception, which mrcore caught, was raised during an import."""
+    return any(frame.name == "<module>" or frame.filename.startswith(_IMPORT_SYSTEM) for frame in report.stack)
+
+
+def remove_import_frames(report: traceback.TracebackException) -> None:
+    """Removes the frames of mrcore and of the import system from the failed imports in a chain of exceptions.
+
+    Python hides its own frames only if they are consecutive, but mrcore's loaders run between them.
+    """
+    hidden = (*_IMPORT_SYSTEM, os.path.dirname(os.path.dirname(os.path.abspath(__file__))) + os.sep)
+    pending = [report]
+    while pending:
+        current = pending.pop()
+        pending += [*filter(None, (current.__cause__, current.__context__)), *(current.exceptions or ())]
+        if is_of_import(current):
+            current.stack[:] = [frame for frame in current.stack if not frame.filename.startswith(hidden)]
 
 
 def _lines(frames: list[Frame]) -> list[str]:

@@ -19,6 +19,7 @@ from mrcore.errors import (
     InputError,
     JobDetached,
     MrcoreError,
+    SerializationError,
     UsageError,
     UserCodeError,
     shown,
@@ -218,7 +219,7 @@ def _run(argv: list[str] | None, requests: StopRequests, run: Perform) -> int:
         verbose = getattr(arguments, "verbose", False)
         failure_status = getattr(arguments, "failure_status", 0)  # set by commands that use one status for all errors
         return run(arguments, closed)
-    except UserCodeError as error:
+    except (UserCodeError, SerializationError) as error:
         if error.user_traceback:
             write_note(error.user_traceback)
         return fail(str(error), error.exit_code, error)

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import sys
+from contextvars import ContextVar
 from typing import Any, TypeVar
 
 from mrcore.dataflow.counting import active_counter_captures
 from mrcore.dataflow.lineage import Call, replayable_call
-from mrcore.errors import BadRecordError, MrcoreError
+from mrcore.errors import BadRecordError, MrcoreError, UsageError
 from mrcore.runtime import driver
 from mrcore.runtime.counters import add_counters
 from mrcore.runtime.handle import JobHandle
@@ -16,7 +17,7 @@ from mrcore.runtime.program_memory import PROGRAM_MEMORY
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
     from contextlib import AbstractContextManager
     from typing import TextIO, TypeAlias
 
@@ -33,6 +34,7 @@ R = TypeVar("R", bound="JobResult | JobResults")
 
 PROGRESS_AFTER_S = 2.0
 """A job that runs longer than this many seconds shows its progress, if standard error is a terminal or a notebook."""
+_REFUSAL = ContextVar("refusal", default="")  # the error message for a job that starts in this context
 
 
 def run_now(job: Job) -> JobResults:
@@ -50,6 +52,16 @@ def start(plan: Callable[..., Job], arguments: Sequence[Any], result_of: Callabl
     return _create_job_handle(plan(*arguments), result_of, None, replayable_call(plan, arguments, {})).start()
 
 
+@contextlib.contextmanager
+def refusing_jobs(message: str) -> Iterator[None]:
+    """Returns a context in which starting a batch job raises a ``UsageError`` with this message."""
+    token = _REFUSAL.set(message)
+    try:
+        yield
+    finally:
+        _REFUSAL.reset(token)
+
+
 def _create_job_handle(
     job: Job, result_of: Callable[[JobResults], R], out: TextIO | None, planning: Call | None = None
 ) -> JobHandle[R]:
@@ -60,12 +72,15 @@ def _create_job_handle(
         out: the stream on which to show progress, if any.
         planning: the call that planned the job. It is replayed if the job must be retried with wider types.
     """
+    if message := _REFUSAL.get():
+        raise UsageError(message)
     totals = active_counter_captures()  # read now, because the job may run in another thread
 
     def work(control: JobControl) -> R:
         try:
             return run(job, control)
         except MrcoreError as error:
+            error._is_from_job = True
             if planning is None:
                 raise
             result: R = planning.retry(error, lambda wider_job: run(wider_job, control))

@@ -151,7 +151,7 @@ def error_of(name: str, text: str, traceback: str, user_traceback: str = "") -> 
         error = error_class(text)
     else:
         error = errors.MrcoreError(f"internal error in a task: {text}: run again with -v and report it")
-    if isinstance(error, errors.UserCodeError):
+    if isinstance(error, errors.UserCodeError) or (user_traceback and isinstance(error, errors.SerializationError)):
         error.user_traceback = user_traceback
         if user_traceback:
             error.add_note(user_traceback)

@@ -405,5 +405,6 @@ def test_a_module_missing_on_the_worker_is_reported(shell):
     shell.write("job.py", (lost + JOB.replace("{bad}", "pass").replace("int(record)", "number(record)")).encode())
     shell.env["PYTHONDONTWRITEBYTECODE"] = "1"
     done = shell.run("run", "job.py", "in", "-j", "1", "-o", "out")
-    assert done.failed(1, "a module of the job is missing in the worker: beside: put it next to the job's file")
+    assert done.status == 1 and b'job.py", line 1, in <module>' in done.err
+    assert b"a module of the job is missing in the worker: beside: put it next to the job's file" in done.err
     assert sorted(os.listdir(shell.folder)) == ["in", "job.py"]

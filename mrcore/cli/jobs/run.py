@@ -17,11 +17,12 @@ from mrcore.cli.arguments.options import add_common, add_verb, check_input_and_o
 from mrcore.cli.arguments.server_options import add_server_output, names_server
 from mrcore.cli.parser import Commands
 from mrcore.cli.printing.output import check_open
-from mrcore.errors import InputError, MrcoreError, UsageError, UserCodeError, did_you_mean, shown
+from mrcore.errors import InputError, MrcoreError, OutputExistsError, UsageError, UserCodeError, did_you_mean, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
+    from contextlib import AbstractContextManager
     from types import ModuleType
     from typing import Any, TypeVar
 
@@ -439,14 +440,37 @@ def _module_of(arguments: argparse.Namespace, *, wants_class: bool = False) -> t
     # A file without a class has no default job. Check it before the import, which might block on terminal input.
     if may_be_foreign and not name and b"class " not in source:
         _refuse_foreign(source, path)
+    guard = _refusing_jobs(path) if wants_class and not name and _lacks_subclass(source) else contextlib.nullcontext()
     try:
-        with UserCode(lambda: f"while {shown(path)} was loaded"):
+        with guard, UserCode(lambda: f"while {shown(path)} was loaded"):
             return path, name, _load(path, source, arguments.job_arguments, has_name=has_name)
+    except OutputExistsError as error:
+        from mrcore.engine.udf.import_errors import job_at_import
+
+        if advice := job_at_import(error):
+            error.args = (f"{error.args[0]}; {advice}", *error.args[1:])
+        raise
     except UserCodeError as error:
         # Typical of mrjob or Python 2 code.
         if may_be_foreign and isinstance(error.__cause__, ImportError | SyntaxError):
             _refuse_foreign(source, path)
         raise
+
+
+def _lacks_subclass(source: bytes) -> bool:
+    """Whether a file cannot have a default job, because it derives no class, by a statement or by a call."""
+    return not any(word in source for word in (b"MapReduce", b"type(")) and not re.search(rb"\bclass\s[^:]*\(", source)
+
+
+def _refusing_jobs(path: str) -> AbstractContextManager[None]:
+    """Returns a context in which a file without a job cannot start one, so that the failing command writes nothing."""
+    from mrcore.dataflow.starting import refusing_jobs
+
+    file = shown(path)
+    return refusing_jobs(
+        f"{file} has no MapReduce class, and starts a job of its own: run it with 'python {file}', or put that call "
+        f'under if __name__ == "__main__": and name a function that returns a dataset, as in {file}:NAME'
+    )
 
 
 def _refuse_foreign(source: bytes, path: str) -> None:

@@ -294,12 +294,19 @@ def _wrapped(
 
 
 def user_traceback(error: BaseException) -> str:
-    """Returns an exception as Python prints it, without the frames of mrcore above those of the user."""
+    """Returns an exception as Python prints it, without the frames of mrcore above those of the user.
+
+    For a failed import, mrcore's frames between and below them are left out, too.
+    """
     import traceback
+
+    from mrcore.base.tracebacks import remove_import_frames
 
     first = _first_user_frame(error)
     try:
-        lines = traceback.format_exception(type(error), error, first)
+        report = traceback.TracebackException(type(error), error, first, compact=True)
+        remove_import_frames(report)
+        lines = list(report.format())
     except BaseException as raised:  # raised by the exception's own methods
         if _is_stop_request(raised):
             raise

@@ -20,7 +20,7 @@ from mrcore.engine.flag_pickles import repair_flag_pickles
 from mrcore.engine.udf.function_parts import closure_of
 from mrcore.engine.udf.interpreter_settings import interpreter_settings
 from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
-from mrcore.errors import SerializationError, UsageError, shown
+from mrcore.errors import SerializationError, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -113,17 +113,12 @@ def load_program(data: bytes, definitions: LoadedDefinitions | None = None) -> A
             _load_shared(shared, definitions)
             definitions.digest = digest
         return definitions.load_program(program)
-    except (SerializationError, UsageError):  # UsageError: a module starts a job when it is imported
-        raise
-    except ModuleNotFoundError as error:
-        raise SerializationError(
-            f"a module of the job is missing in the worker: {error.name}: put it next to the job's file, or install it"
-        ) from error
     except Exception as error:
-        raise SerializationError(
-            f"the worker cannot load the job: {type(error).__name__}: {shown(str(error))}: move the failing code from "
-            "the import or __setstate__ into the function"
-        ) from error
+        from mrcore.engine.udf.import_errors import worker_error
+
+        if (failure := worker_error(error)) is error:
+            raise
+        raise failure from error
 
 
 def _load_shared(shared: bytes, definitions: LoadedDefinitions) -> None:
