@@ -70,11 +70,10 @@ def _installer() -> str:
 
 
 def _has_module(name: str) -> bool:
-    try:
-        __import__(name)
-    except ImportError:
-        return False
-    return True
+    from importlib.machinery import PathFinder
+
+    # Importing pip, or asking sys.meta_path for it, makes setuptools change sys.modules and print warnings.
+    return PathFinder.find_spec(name) is not None
 
 
 def _source_folder(direct_url: str | None) -> str | None:

@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 
 from mrcore.base.callbacks import callback
+from mrcore.dataflow.arguments import warn
 from mrcore.dataflow.diagnostics.lost_results import warn_of_lost_result
 from mrcore.dataflow.diagnostics.str_comparisons import check_function
 from mrcore.dataflow.diagnostics.uncalled_methods import uncalled_methods, warn_of_uncalled

@@ -124,7 +124,8 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
         if index < 0:  # the class defines map_batches(), which precedes the steps
             return program._replace(batches=functools.partial(_pairs_or_nothing, program.batches))
         steps = list(program.steps)
-        steps[index] = "map_record_or_none", steps[index][1]
+        if steps[index][0] == "map_record":
+            steps[index] = "map_record_or_none", steps[index][1]
         return program._replace(steps=tuple(steps))
 
     def _hooked_index(self) -> int | None:

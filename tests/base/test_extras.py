@@ -85,7 +85,9 @@ def test_the_install_command_reaches_the_environment_of_this_process(tmp_path, m
     monkeypatch.setattr(sys, "prefix", str(root / "env"))
     monkeypatch.setattr(sys, "executable", str(root / "env/bin/python"))
     monkeypatch.setenv("PATH", f"{root / 'env/bin'}{os.pathsep}{root / 'other'}")
-    for name in ("pip", "ensurepip"):
-        monkeypatch.setitem(sys.modules, name, os if name == modules else None)
+    (root / f"{modules}.py").touch()
+    with monkeypatch.context() as patch:
+        patch.setattr(sys, "path", [str(root)])
+        advice = extras.install_command("botocore[crt]")
     command = expected.format(python=f"'{sys.executable}'")
-    assert extras.install_command("botocore[crt]") == f"{command} 'botocore[crt]'"
+    assert advice == f"{command} 'botocore[crt]'"

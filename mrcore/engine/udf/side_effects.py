@@ -95,7 +95,7 @@ class SideEffects:
         self.module_variables = [
             place for place, is_imported in walk.places.items() if is_imported and place not in changed_places
         ]
-        self.may_read_task = not is_complete or {"context", "task"} <= walk.names
+        self.may_read_task = not is_complete or (walk.may_reach_context and {"context", "task"} <= walk.names)
 
 
 class _Walk:
@@ -106,6 +106,7 @@ class _Walk:
         self.places: dict[Place, bool] = {}  # whether a worker gets the variable by importing its module
         self.defaults: set[Place] = set()
         self.names = {"__init__", "__post_init__", "__call__"}  # the names in all visited code, and implicit methods
+        self.may_reach_context = False  # whether the name "context" may mean mrcore's function
         self._libraries = LibraryModules(("__main__",))  # in a worker, __main__ points to a file of mrcore
         self._pending: collections.deque[tuple[_Variable, _Arguments, bool]] = collections.deque()
         self._visited: dict[tuple[object, ...], object] = {}  # keeps the objects alive, so that no id is reused
@@ -175,6 +176,8 @@ class _Walk:
             parts = [value.__wrapped__]
         elif issubclass(kind, type):
             self._visit_class(value)
+        elif issubclass(kind, ModuleType):
+            self.may_reach_context |= value.__name__.partition(".")[0] == "mrcore"  # it imports its names lazily
         elif issubclass(kind, collections.defaultdict) and not _is_constant(value.default_factory):
             self._change(variable)  # a lookup stores a value that may depend on earlier lookups
         elif hasattr(kind, "__next__") or _is_random_generator(kind):
@@ -224,6 +227,7 @@ class _Walk:
         function = variable.value
         if function is context:
             self.names.add("context")
+            self.may_reach_context = True
         if not self._is_users(function.__globals__.get("__name__")):
             # A library's decorator, or a function of mrcore that calls the user's.
             if hasattr(function, "__wrapped__"):
@@ -428,6 +432,7 @@ class _Walk:
 
         # Only the workers will load the module, so nothing is known but the names in its code.
         files = [path for path in files_of(name, sys.path, (".py",)) if not is_installed(path)]
+        self.may_reach_context |= bool(files)
         for code in filter(None, [compiled(source_of(path)) for path in (*files, *imported_by(files, sys.path))]):
             self.names.update([used_name for inner in with_nested_code(code) for used_name in inner.co_names])
         return _Variable(bound_name, ModuleType(bound_name)) if files else None
