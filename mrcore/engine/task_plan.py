@@ -79,6 +79,11 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.partitioner is not None or any(operator.calls_user for operator in operators)
 
     @property
+    def has_teardown(self) -> bool:
+        """Whether a map or a reduce task calls a class's ``teardown``."""
+        return any(getattr(operator, "teardown", None) is not None for operator in (*self.operators, self.reducer))
+
+    @property
     def steps_after_hooks(self) -> int:
         """The number of trailing map steps that also receive the elements yielded by ``teardown``."""
         hooked_index = self._hooked_index()

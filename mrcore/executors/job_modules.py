@@ -46,7 +46,7 @@ ROW_STAGES = (
     "engine.aggregates.column_fallbacks",
 )
 STORES = ("engine.store_tasks", "storage.stores.s3")  # safe to preload: importing them starts no thread
-PROGRAMS = ("engine.udf.job_file", "engine.udf.module_files")
+PROGRAMS = ("engine.udf.job_file", "engine.udf.module_files", "engine.udf.pickling", "executors.containment")
 USER_CODE = (*EVERY_JOB, *FUNCTIONS, *PROGRAMS)
 
 

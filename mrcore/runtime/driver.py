@@ -370,6 +370,7 @@ def _run_stages(steps: StageSteps, runner: StageRunner) -> list[int]:
                 places=module_paths,
                 graph=graph,
                 needs_pyarrow=sizing.needs_pyarrow,
+                replaces_workers=runner.plan_files is not None and runner.plan_files.replaces_workers,
             )
         )
     steps.clock.lap("plan")

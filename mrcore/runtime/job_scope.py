@@ -334,6 +334,7 @@ class JobScope:
         places: tuple[bytes, ...] | None = None,
         graph: StageGraph | None = None,
         needs_pyarrow: bool = False,
+        replaces_workers: bool = False,
     ) -> Executor:
         """Returns a local executor with at most ``workers`` processes, and no more than there are tasks.
 
@@ -344,6 +345,7 @@ class JobScope:
             places: the locations of the user's modules; None if the job calls no user function.
             graph: the job's stages, whose modules the workers load before their first tasks.
             needs_pyarrow: whether reading the input requires pyarrow.
+            replaces_workers: whether workers are likely to exit because of state that user functions leave in them.
         """
         options = self._options
         if workers == 0 and not self._sinks.resumed:
@@ -372,7 +374,7 @@ class JobScope:
         # Start workers early only without attachments, which change their environment variables.
         if not streams and self._attachments is None:
             with PausedGC():
-                self._start_workers(processes, places, graph, needs_pyarrow)
+                self._start_workers(processes, places, graph, needs_pyarrow, replaces_workers)
         with PausedGC():
             from mrcore.executors.local.executor import LocalExecutor
 
@@ -386,7 +388,12 @@ class JobScope:
         )
 
     def _start_workers(
-        self, processes: int, places: tuple[bytes, ...] | None, graph: StageGraph | None, needs_pyarrow: bool
+        self,
+        processes: int,
+        places: tuple[bytes, ...] | None,
+        graph: StageGraph | None,
+        needs_pyarrow: bool,
+        replaces_workers: bool,
     ) -> None:
         """Starts workers, which load their modules while this process loads the coordinator."""
         from mrcore.executors.job_modules import EVERY_JOB, STORES, load_protocol, modules_of
@@ -404,7 +411,7 @@ class JobScope:
             modules = modules_of(graph, packings, has_user_code=places is not None, needs_pyarrow=needs_pyarrow)
         if self._urls:
             modules += STORES
-        pool.loop.soon(lambda: pool.prepare(processes, places, modules))
+        pool.loop.soon(lambda: pool.prepare(processes, places, modules, needs_template=replaces_workers))
 
     def cluster_executor(self, *, streams: bool) -> ClusterExecutor:
         """Returns an executor whose workers are on other machines."""

@@ -10,8 +10,8 @@ their identity, and unpickling does not modify the class.
 from __future__ import annotations
 
 import builtins
+import os
 import pickle
-import secrets
 import sys
 import types
 from typing import Any
@@ -104,7 +104,7 @@ def token_of(cls: type) -> str:
     """Returns the token that identifies a class pickled by value, in both the sending and the receiving processes."""
     token = _RECEIVED_CLASS_TOKENS.get(cls)
     if token is None:
-        token = _DEFINED_CLASS_TOKENS.setdefault(cls, secrets.token_hex(16))
+        token = _DEFINED_CLASS_TOKENS.setdefault(cls, os.urandom(16).hex())
         _CLASSES[token] = cls
     return token
 

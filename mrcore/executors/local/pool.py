@@ -21,7 +21,7 @@ import threading
 import time
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.executors.job_modules import EVERY_JOB, PROGRAMS, PYARROW
+from mrcore.executors.job_modules import EVERY_JOB, PYARROW
 from mrcore.executors.worker_process import WorkerChannel, WorkerProcess, environment
 from mrcore.net.event_loop import EventLoop
 from mrcore.wire.frames import FrameDecoder
@@ -109,33 +109,49 @@ class WorkerPool:
         loop.soon(lambda: loop.add(self))
 
     def adopt(self, template: WorkerProcess, variables: dict[str, str]) -> None:
-        """Makes a worker that was forked from the program the template from which new workers are cloned."""
+        """Makes a worker, such as one forked from the program, the template from which new workers are cloned."""
         self._template = _Idle(template, ProcessEnvironment(variables, None), 0.0)
         self.give(template, self._template.environment, reusable=True)
 
     def start_template(self, wanted: ProcessEnvironment, modules: tuple[str, ...]) -> None:
-        """Spawns the template process, from which workers are forked, unless one exists that fits ``wanted``.
+        """Provides the template process, from which workers are forked, unless one exists that fits ``wanted``.
 
         It preloads ``modules``. Workers forked from it can run user code.
         """
-        if self._available_template(wanted) is None and (template := self._spawn_template(wanted)) is not None:
+        if self._available_template(wanted) is None and (template := self._choose_template(wanted)) is not None:
             from mrcore.executors.questions import Question
 
             self._ask(template, wanted._replace(places=None), 0, Question(modules=modules))
 
-    def _spawn_template(self, wanted: ProcessEnvironment) -> WorkerProcess | None:
-        """Replaces the template with a spawned process. Returns None if the template is busy, or if spawning fails."""
+    def _choose_template(self, wanted: ProcessEnvironment) -> WorkerProcess | None:
+        """Replaces the template with an idle worker that has run no user function, or else with a spawned process.
+
+        Returns None if the template is busy, or if spawning fails.
+        """
         if self._template is not None:
             if self._template.process in self._pending_questions:
                 return None
             self._close_process(self._template.process)
+        self._await_clones(wanted)
         try:
-            self._template = _Idle(WorkerProcess(variables=wanted.variables), wanted._replace(places=None), 0.0)
+            process = self._take_unused(wanted) or WorkerProcess(variables=wanted.variables)
         except OSError:  # take() will report the error
             return None
-        return self._template.process
+        self.adopt(process, wanted.variables)
+        return self._available_template(wanted)
 
-    def prepare(self, processes: int, places: tuple[bytes, ...] | None, modules: tuple[str, ...] = EVERY_JOB) -> None:
+    def _take_unused(self, wanted: ProcessEnvironment) -> WorkerProcess | None:
+        """Removes and returns an idle worker that has run no user function, and so can fork others."""
+        return self._take_idle(lambda idle: idle.fits(wanted) and idle.environment.places is None)
+
+    def prepare(
+        self,
+        processes: int,
+        places: tuple[bytes, ...] | None,
+        modules: tuple[str, ...] = EVERY_JOB,
+        *,
+        needs_template: bool = False,
+    ) -> None:
         """Starts workers in the background until ``processes`` are idle, so that start-up overlaps with planning.
 
         One process imports the modules and then forks the others. If possible, that is the template, a process kept for
@@ -144,9 +160,13 @@ class WorkerPool:
         Args:
             places: the paths of the job's user modules, or None if it has no user functions.
             modules: the modules to preload; see :mod:`mrcore.executors.job_modules`.
+            needs_template: whether these workers will have to be replaced, so that the process that forks them should
+                become the template. Other jobs avoid the cost of this additional process.
         """
         wanted = ProcessEnvironment(environment(), places)
         self._await_template(wanted)
+        if needs_template and self._available_template(wanted) is None:
+            self._choose_template(wanted)
         missing = processes - sum(idle.fits(wanted) for idle in self._idle)
         # Also count the clones that are already requested, and their creators, except the template.
         for busy_process, pending in self._pending_questions.items():
@@ -156,10 +176,7 @@ class WorkerPool:
             return
         process = self._available_template(wanted)
         if process is None:
-            process = self._take_idle(lambda idle: idle.fits(wanted) and idle.environment.places is None)
-        # Workers that run user functions are replaced often: after a job, and after a task that left state in them.
-        if process is None and set(PROGRAMS) <= set(modules):
-            process = self._spawn_template(wanted)
+            process = self._take_unused(wanted)
         if process is None:
             try:
                 process = WorkerProcess()

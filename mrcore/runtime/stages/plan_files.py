@@ -36,6 +36,7 @@ class PlanFiles:
         items: the segment of the item file that each task reads, by stage and source index.
         item_bytes: the total size of the item files, by stage.
         places: the paths from which workers import the user's modules; None if the job has no user objects.
+        replaces_workers: whether the job has a ``teardown`` or user modules, whose state ends a worker.
 
     Raises:
         SerializationError: an object cannot be pickled; the error names it.
@@ -43,6 +44,7 @@ class PlanFiles:
 
     def __init__(self, steps: StageSteps) -> None:
         self._steps = steps
+        self.replaces_workers = False
         self.items: dict[tuple[int, int], list[Elements]] = {}
         self.item_bytes: dict[int, int] = {}
         self.places: tuple[bytes, ...] | None = None
@@ -75,6 +77,7 @@ class PlanFiles:
         # All stages are pickled together, so that they share the globals of the user's script.
         programs = [EncodedPlan(plan).user_objects for plan in plans]
         self._pickler = ProgramPickler(programs, self._main_definitions.values())
+        self.replaces_workers = self._pickler.has_modules or any(plan.has_teardown for plan in plans)
         if self._pickler.has_modules:
             from mrcore.engine.udf.module_variables import digests_of_variables
 

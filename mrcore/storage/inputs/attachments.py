@@ -14,7 +14,6 @@ in one private blob (:data:`mrcore.storage.inputs.blobs.PRIVATE`), together with
 from __future__ import annotations
 
 import contextlib
-import json
 import os
 import re
 import stat
@@ -75,6 +74,8 @@ class Attachments(NamedTuple):
 
     def digest(self) -> bytes:
         """Returns a digest of the values and of the files' contents. It stays in memory, as values may be secrets."""
+        import json
+
         from xxhash import xxh3_128_digest
 
         return xxh3_128_digest(json.dumps([dict(self.env), self.checksums()], sort_keys=True).encode())
@@ -86,6 +87,8 @@ class Attachments(NamedTuple):
 
     def variables(self) -> dict[str, str]:
         """Returns the environment variables for a process that reads the files at their current paths."""
+        import json  # not at the top, because every worker with user functions imports this module
+
         return {**self.env, **({FILES_VARIABLE: json.dumps(self.files)} if self.files else {})}
 
     def pack(self, folder: bytes) -> bytes:
@@ -215,6 +218,8 @@ def data_file(name: str) -> str:
         >>> hosts.filter(is_blocked).collect(mr.Inline(files=["blocked.txt"]))
         ['site4.example']
     """
+    import json
+
     files: dict[str, str] = json.loads(os.environ.get(FILES_VARIABLE, "{}"))
     if name not in files:
         remedy = did_you_mean(str(name), files) or ": send it with --file PATH, or with files=[PATH] of the executor"

@@ -100,8 +100,8 @@ def record_ids(root: bytes) -> list[str]:
 def _folders(root: bytes) -> list[str]:
     """Returns the sorted names of the subdirectories of ``root``, or an empty list if it does not exist."""
     try:
-        with os.scandir(root) as entries:
-            return sorted(os.fsdecode(e.name) for e in entries if e.is_dir(follow_symlinks=False))
+        with os.scandir(os.fsdecode(root)) as entries:
+            return sorted([entry.name for entry in entries if entry.is_dir(follow_symlinks=False)])
     except FileNotFoundError:
         return []
 
