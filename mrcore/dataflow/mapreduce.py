@@ -206,8 +206,8 @@ class MapReduce:
         It may yield pairs. In a map task they are shuffled with the other pairs; in a reduce task they are written
         last.
 
-        If ``teardown`` yields pairs, or if the task fails, mrcore resets your global variables and class attributes.
-        This keeps the worker's next task from emitting the counts accumulated there a second time.
+        If ``teardown`` yields pairs, or if the task fails, a new worker process takes the next task. Counts in global
+        variables, class attributes and modules are therefore emitted only once.
 
         Example:
             >>> class LongestLine(mr.MapReduce):

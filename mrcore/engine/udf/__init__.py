@@ -15,6 +15,10 @@ Start with :mod:`mrcore.engine.udf.pickling`, which dumps and loads a job's prog
   code that no name leads to, with :mod:`mrcore.engine.udf.lookups` for the analysis of bytecode,
   :mod:`mrcore.engine.udf.imported_files` for the files, and :mod:`mrcore.engine.udf.outdated_modules` for edits since
   an import.
+- Notes about state: :mod:`mrcore.engine.udf.side_effects` finds what functions read and change, with
+  :mod:`mrcore.engine.udf.lazy_assignments` and :mod:`mrcore.engine.udf.function_parts`, and
+  :mod:`mrcore.engine.udf.module_variables` compares variables between the driver and a worker.
+- Errors: :mod:`mrcore.engine.udf.import_errors` explains a job file whose import fails.
 
 This package only transports and loads user code. :mod:`mrcore.engine.python` runs it.
 """

@@ -392,7 +392,7 @@ class _Walk:
             value = _UNKNOWN
         elif type(value) is FunctionType:
             if self._is_users(value.__module__) and getattr(kind, name, None) is value:
-                value = value.__get__(owner.value)
+                value = MethodType(value, owner.value)
         elif issubclass(kind, type) or self._is_users(kind.__module__):
             place = self._class_attribute(owner.value, name, value)
         if place is not None:

@@ -7,7 +7,7 @@ Start with ``runner``, which runs one stage, and ``stage_steps``, which submits 
 - Assembling a stage's output: ``joiner``, ``joined_parts``, ``merged_parts``, ``even_parts``, ``row_slices``.
 - Output for later stages: :mod:`mrcore.runtime.stages.stage_outputs`, :mod:`mrcore.runtime.stages.materialized_splits`.
 - Final results: ``delivery``, ``single_file``, ``uploaded_tasks``.
-- Progress estimates and advice: ``slow_functions``.
+- Progress estimates and advice: ``slow_functions``, ``stateful_functions``.
 
 This package is common to all kinds of stage. The code specific to each kind is in :mod:`mrcore.stages`.
 """
