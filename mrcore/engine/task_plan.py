@@ -81,7 +81,8 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def has_teardown(self) -> bool:
         """Whether a map or a reduce task calls a class's ``teardown``."""
-        return any(getattr(operator, "teardown", None) is not None for operator in (*self.operators, self.reducer))
+        operators = filter(None, (*self.operators, self.reducer))
+        return any(operator.user_calls and operator.user_calls.teardown for operator in operators)
 
     @property
     def steps_after_hooks(self) -> int:

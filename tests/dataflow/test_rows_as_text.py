@@ -38,6 +38,7 @@ BY_POSITION_OR_ORDER = {
     "unique": lambda text, name: text.unique(maintain_order=True),
     "unique last": lambda text, name: text.unique(name, keep="last"),
     "distinct": lambda text, name: text.tail(6).distinct(),
+    "sort of distinct": lambda text, name: text.distinct().sort(name),
     "select": lambda text, name: text.select(name),
     "rename": lambda text, name: text.rename({name: "text"}),
     "drop_nulls": lambda text, name: text.drop_nulls(),

@@ -51,7 +51,8 @@ def test_an_error_comes_back_as_the_kind_it_was(name, text):
     error = error_of(name, text, "the engine's frames", "the user's frames")
     assert type(error) is getattr(errors, name)
     assert error.args == (text,)
-    assert error.__notes__ == ["the user's frames" if name == "UserCodeError" else "the engine's frames"]
+    is_the_users = name in ("UserCodeError", "SerializationError")
+    assert error.__notes__ == ["the user's frames" if is_the_users else "the engine's frames"]
 
 
 def test_an_error_of_users_code_never_shows_the_frames_of_the_engine():

@@ -306,7 +306,7 @@ def test_a_worker_refuses_a_coordinator_without_its_token(folder, process):
     liar.peer.close()
 
 
-def test_a_new_process_takes_the_place_of_one_whose_modules_were_edited(boss, folder, process, tmp_path, monkeypatch):
+def test_a_process_exits_after_a_job_that_has_loaded_a_module_of_the_user(boss, folder, process, tmp_path, monkeypatch):
     module = tmp_path / "their_module.py"
     module.write_text("def mapper(record, ctx):\n    yield record, 1\n")
     monkeypatch.syspath_prepend(tmp_path)
@@ -316,8 +316,5 @@ def test_a_new_process_takes_the_place_of_one_whose_modules_were_edited(boss, fo
     boss.start(python_spec(folder, their_module.mapper))
     assert isinstance(boss.answer(), wire.AttemptFinished)
     boss.peer.close()
-    assert process.control.recv(len(FREE)) == FREE
-    os.utime(module, (1, 1))
-    process.attach(Attach(folder, folder, TOKEN, "w8", 1, MEMORY, None, 1, b"", os.getcwdb()))
     wait_for_end(process)
     assert process.describe_exit().startswith("exit status 0")

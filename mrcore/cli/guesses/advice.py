@@ -61,6 +61,8 @@ def for_unknown_command(words: Sequence[str]) -> str | None:
         recipes = (known.TOTALS,)
     elif name == "uniq" and any(word == "--count" or re.fullmatch("-[a-z]*c[a-z]*", word) for word in rest):
         recipes = (known.FREQUENCIES, known.LINE_FREQUENCIES)
+    elif name == "uniq" and len(rest) == 2 and not any(word.startswith("-") for word in rest):
+        rest = rest[:1]  # the second operand of uniq is its output
     elif name == "split" and lines_per_file(rest):
         recipes = (known.SPLIT_LINES,)
     elif any(word.partition("=")[0] in known.GROUPING for word in rest):

@@ -105,7 +105,7 @@ LINE_DIFFERENCE = Recipe(
     "print the lines of the first file that the second one lacks",
     "mrcore grep -a -v -x -F -f {second_text} {first_text}",
 )
-SPLIT_LINES = Recipe("write a fixed number of lines to each file in parts/", "python -c {split_text}")
+SPLIT_LINES = Recipe("write a fixed number of lines to each of up to 4096 files in parts/", "python -c {split_text}")
 PARTITION = Recipe("write a directory for each value", "mrcore convert --partition-by {key} -o parts/ {table}")
 RUN = Recipe("run a job written in Python", "mrcore run {job}")
 TRANSFORM = Recipe("change rows or lines in other ways, with a job written in Python", RUN.command)

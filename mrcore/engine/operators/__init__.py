@@ -19,7 +19,7 @@ Start with :class:`Operator` and ``row_spec``.
   ``pairs``, ``text`` and ``user_functions``.
 - Compiled forms: ``program`` (a task's functions), and ``row_steps`` with ``value_maps`` (register programs for the
   kernels).
-- ``time_zones`` lays out calendar windows.
+- ``time_zones`` lays out calendar windows, and ``task_state`` finds user code that can observe its task.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from typing import Any, TypeAlias
 
     from mrcore.engine.operators.row_spec import RowStep
+    from mrcore.engine.operators.user_functions import UserCalls
     from mrcore.formats.row_form import Column
 
     Step: TypeAlias = tuple[str, Callable[..., Any]]
@@ -55,6 +56,11 @@ class Operator:
     def calls_user(self) -> bool:
         """Whether it runs user code, which needs a worker process and may be slow."""
         return False
+
+    @property
+    def user_calls(self) -> UserCalls | None:
+        """The user's function and hooks that it calls, for the analyses of ``task_state``; None if it has none."""
+        return None
 
     @property
     def columns_read(self) -> Collection[str] | None:

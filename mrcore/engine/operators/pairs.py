@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from mrcore.engine.operators import Operator
-from mrcore.engine.operators.user_functions import UserObject
+from mrcore.engine.operators.user_functions import UserCalls, UserObject
 
 
 class KeyOrder(msgspec.Struct, frozen=True, array_like=True):
@@ -65,6 +65,10 @@ class GroupPairs(Operator, msgspec.Struct, frozen=True, array_like=True):
         if self.aggregate is not None and self.aggregate.calls_user:
             return True
         return any((self.combine, self.reduce, self.setup, self.teardown))
+
+    @property
+    def user_calls(self) -> UserCalls:
+        return UserCalls(self.reduce, self.setup, self.teardown, method_arguments=4)
 
     def describe(self) -> str:
         return ", ".join(filter(None, (self._describe_values(), str(self.order))))

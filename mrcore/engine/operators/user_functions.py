@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.operators import Operator
 from mrcore.formats.row_form import Column
 
@@ -25,7 +26,7 @@ class UserObject:
 
     def __init__(self, value: Any) -> None:
         self.value = value
-        self.effects: SideEffects | None = None  # see side_effects_of()
+        self.effects: SideEffects | None = None  # cached by mrcore.engine.operators.task_state
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, UserObject) and self.value is other.value
@@ -59,13 +60,20 @@ def unwrap(wrapped: UserObject | None) -> Any:
     return None if wrapped is None else wrapped.value
 
 
-def side_effects_of(function: UserObject, setup: UserObject | None = None) -> SideEffects:
-    """Returns the side effects of an operator's function and of its ``setup``. They are analysed once for each plan."""
-    if function.effects is None:
-        from mrcore.engine.udf.side_effects import SideEffects
+class UserCalls(NamedTuple):
+    """The user code that an operator calls for its elements, and at the start and the end of a task.
 
-        function.effects = SideEffects(function.value, unwrap(setup))
-    return function.effects
+    Attributes:
+        method_arguments: if ``function`` is a method of a job's class, its number of parameters from ``self`` to
+            ``ctx``; otherwise 0.
+        takes_batches: whether ``function`` gets many elements at once, which end where the task's input ends.
+    """
+
+    function: UserObject | None
+    setup: UserObject | None = None
+    teardown: UserObject | None = None
+    method_arguments: int = 0
+    takes_batches: bool = False
 
 
 class PythonFunction(Operator, msgspec.Struct, frozen=True, array_like=True, tag="function"):
@@ -93,6 +101,12 @@ class PythonFunction(Operator, msgspec.Struct, frozen=True, array_like=True, tag
     @property
     def calls_user(self) -> bool:
         return True
+
+    @property
+    def user_calls(self) -> UserCalls:
+        method_arguments = 3 if self.kind == "map_record" else 0
+        takes_batches = self.kind in ("batches", MAP_PARTITIONS)
+        return UserCalls(self.function, self.setup, self.teardown, method_arguments, takes_batches)
 
     def describe(self) -> str:
         if self.called_by or self.kind == "aggregate":
@@ -132,6 +146,10 @@ class MapRowBatches(Operator, msgspec.Struct, frozen=True, array_like=True, tag=
     @property
     def calls_user(self) -> bool:
         return True
+
+    @property
+    def user_calls(self) -> UserCalls:
+        return UserCalls(self.function, takes_batches=True)
 
     def describe(self) -> str:
         return f"map_batches({UserObject(self.function.value.function)})"

@@ -56,7 +56,7 @@ def write_rows(
             text = b"".join(pending)
             pending = [pending[-1][end + 1 :]]
             try:
-                for batch in read_rows(text, columns[-1].type == "int", files):
+                for batch in read_rows(text, columns[-1].type == "int", files, columns[0].type == "binary"):
                     part.add(batch)
             except UnicodeError as error:
                 raise not_utf8(columns[0].name, error.args[0]) from None

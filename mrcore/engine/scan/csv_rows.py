@@ -10,7 +10,7 @@ from mrcore.base.findings import Kind, report
 from mrcore.engine.column_names import HIDDEN
 from mrcore.errors import BadRecordError, InputError, did_you_mean, shown
 from mrcore.formats.csv.csv_header import Header, delimiter_hint, fill_row, read_header, reader_of
-from mrcore.formats.row_form import NUMBERS, Column
+from mrcore.formats.row_form import NUMBERS, Column, PairLines
 from mrcore.formats.schemas.time_formats import TIMES, formats_of, remedy_for_time
 from mrcore.kernels.formats.csv import EXACT, GAPS, GUESSED, SHORTEST, CsvReader
 from mrcore.kernels.values.columns import Columns
@@ -199,6 +199,8 @@ class CsvRows:
         """
         form = self._form
         skip = self._or_skip
+        if fault == "few fields" and isinstance(form, PairLines) and len(header.names) > 2:
+            return "the first keys all contain TABs, but this one has fewer: read whole keys with --header key,value"
         if row.startswith(b"#") and not form.comment:
             return f"if it is a comment, write --comment '#'; {skip}"
         if fault in _QUOTE_FAULTS:

@@ -25,16 +25,14 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from mrcore.engine.spec import ModuleVariable
-
 VARIABLES_MAX = 200  # further variables are not compared, because each task's spec has the digests
 ITEMS_MAX = 20_000  # in one variable; digesting this many takes about 20 ms
 _PRINTABLE_PACKAGES = ("datetime", "decimal", "fractions", "pathlib", "uuid", "zoneinfo")  # their repr is their value
 _RECORD_TYPES = ("SimpleNamespace", "Namespace")
 
 
-def digests_of_variables(user_objects: Iterable[object]) -> tuple[ModuleVariable, ...]:
-    """Returns the digests of the module variables that a job's functions read, and never change themselves."""
+def digests_of_variables(user_objects: Iterable[object]) -> tuple[tuple[str, str, str], ...]:
+    """Returns the module, name and digest of each module variable that a job's functions read and never change."""
     from mrcore.engine.udf.job_file import job_modules
     from mrcore.engine.udf.side_effects import SideEffects
 

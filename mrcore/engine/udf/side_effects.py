@@ -22,7 +22,6 @@ from types import BuiltinMethodType, CodeType, FunctionType, MethodType, MethodW
 from typing import Any
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.engine.context import context
 from mrcore.engine.udf.function_parts import closure_of, with_nested_code
 from mrcore.engine.udf.installed import LibraryModules, is_installed
 from mrcore.engine.udf.lazy_assignments import is_lazy_assignment
@@ -225,7 +224,7 @@ class _Walk:
     ) -> None:
         """Binds a function's defaults, closure and arguments, and scans its bytecode unless it is library code."""
         function = variable.value
-        if function is context:
+        if function.__qualname__ == "context" and str(function.__module__).startswith("mrcore."):
             self.names.add("context")
             self.may_reach_context = True
         if not self._is_users(function.__globals__.get("__name__")):
@@ -391,8 +390,9 @@ class _Walk:
             self._follow(owner._replace(value=_function_of(value)), (owner,))
             value = _UNKNOWN
         elif type(value) is FunctionType:
-            if self._is_users(value.__module__) and getattr(kind, name, None) is value:
-                value = MethodType(value, owner.value)
+            function: FunctionType = value
+            if self._is_users(function.__module__) and getattr(kind, name, None) is function:
+                value = MethodType(function, owner.value)
         elif issubclass(kind, type) or self._is_users(kind.__module__):
             place = self._class_attribute(owner.value, name, value)
         if place is not None:

@@ -61,7 +61,7 @@ COLUMNS_MAX = 100_000
 _JSON = rb'(?:\[\s*)?\{\s*"(?:[^"\\\n]|\\.)*"\s*:'
 _HTTP_ERROR = rb"(?i)(?:[45]\d\d:? )?(?:(?:entry |page )?not found|forbidden|unauthorized|access denied|bad gateway)\.?"
 # Matches the manifest of an output of counts, pairs or lines, which has neither a header nor quotes.
-_NON_TABULAR_MANIFEST = rb'"verb": "(?:wordcount|ngrams|index|sort|streaming)"|"content": "pairs"|"types": \['
+_NON_TABULAR_MANIFEST = rb'"verb": "(?:wordcount|ngrams|index|sort)"|"content": "pairs"|"types": \['
 _MANIFEST_HEAD_BYTES = 16 << 10  # enough for the job description and the first part
 # The bytes sampled to detect spaces after delimiters.
 _SPACED_BYTES = 16 << 10
@@ -120,7 +120,14 @@ def _find_dialect(
             return msgspec.structs.replace(form, names=numbered_names(len(header.names) if header else 0))
         return form
     if _are_own_parts([text.path for text in texts]):
-        return detect_part_file_dialect(form, options, texts)
+        form = detect_part_file_dialect(form, options, texts)
+        if options.header is None and form.names is None and _is_streaming_output(texts[0].path):
+            # Such a job writes pairs as often as a table with a header.
+            detection = detect(form, options._replace(delimiter=form.delimiter), texts, types)
+            if detection.layout.is_row:
+                note(f"{show_input(detection.text.path)}: {_no_header_note(detection)}")
+                return detect_part_file_dialect(form, options._replace(header=False), texts)
+        return form
     if (options.header, options.delimiter, options.quote, options.skip_lines) == (None,) * 4:
         for sample in texts:
             _check_is_csv(sample)
@@ -241,10 +248,14 @@ def _detection_notes(detection: Detection, options: CsvOptions, separators: Sepa
             "such rows"
         )
     if detection.layout.is_row:
-        yield (
-            f"no header: the first line is read as a row, because it is like the others: {_shown_header(detection)}. "
-            "The columns are c1, c2 and so on, unless --header a,b names them. If it is a header, write --has-header"
-        )
+        yield _no_header_note(detection)
+
+
+def _no_header_note(detection: Detection) -> str:
+    return (
+        f"no header: the first line is read as a row, because it is like the others: {_shown_header(detection)}. "
+        "The columns are c1, c2 and so on, unless --header a,b names them. If it is a header, write --has-header"
+    )
 
 
 def _ambiguity_notes(detection: Detection, options: CsvOptions) -> Iterator[str]:
@@ -345,12 +356,21 @@ def _are_own_parts(paths: Sequence[bytes]) -> bool:
 
 def _is_output_of_rows(manifest: bytes) -> bool:
     """Whether a manifest exists and describes rows, not pairs or lines. An unreadable manifest counts as rows."""
-    if not sidecar_file_exists(manifest):
-        return False
-    # The user may lack permission to read the manifest.
+    return sidecar_file_exists(manifest) and re.search(_NON_TABULAR_MANIFEST, _start_of(manifest)) is None
+
+
+def _is_streaming_output(part: bytes) -> bool:
+    """Whether a Hadoop Streaming job wrote a part file."""
+    manifest = os.path.join(os.path.dirname(part), OUTPUT_MANIFEST)
+    is_candidate = re.fullmatch(rb"part-\d+(?:\.(?!csv|tsv)\w+)?", os.path.basename(part)) is not None
+    return is_candidate and sidecar_file_exists(manifest) and b'"verb": "streaming"' in _start_of(manifest)
+
+
+def _start_of(manifest: bytes) -> bytes:
+    """Returns the start of a manifest, or empty bytes if the user lacks permission to read it."""
     with suppress_unless_outage(InputError), open_input(manifest) as fd, reading(manifest):
-        return re.search(_NON_TABULAR_MANIFEST, read_at(fd, _MANIFEST_HEAD_BYTES, 0)) is None
-    return True
+        return read_at(fd, _MANIFEST_HEAD_BYTES, 0)
+    return b""
 
 
 def find_columns(

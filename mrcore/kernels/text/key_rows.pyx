@@ -16,12 +16,13 @@ cdef inline uint64_t parse_number(const uint8_t **cursor) noexcept:
     return number
 
 
-def read_rows(bytes text not None, bint counts, list files=None):
+def read_rows(bytes text not None, bint counts, list files=None, bint is_binary=False):
     """Parses LF-terminated lines into rows, and yields batches that are each valid until the next one.
 
     Args:
         counts: whether the rows have a count as their last column.
         files: for an inverted index, the UTF-8 file names. A line lists file numbers, and each number produces a row.
+        is_binary: whether the keys' column is binary, and so takes any bytes.
 
     Raises:
         UnicodeError: a key is not UTF-8. The exception's argument is the key.
@@ -29,7 +30,9 @@ def read_rows(bytes text not None, bint counts, list files=None):
         IndexError: a file number is out of range.
     """
     cdef bint is_index = files is not None
-    cdef list types = ["string", "string"] if is_index else ["string"]
+    cdef list types = ["binary" if is_binary else "string"]
+    if is_index:
+        types.append("string")
     if counts:
         types.append("int")
     cdef Columns batch = Columns(types)
@@ -52,7 +55,7 @@ def read_rows(bytes text not None, bint counts, list files=None):
         if cursor == key.at:
             raise ValueError("expected a key and a value separated by a TAB, got a line without a TAB")
         key.size = cursor - 1 - key.at
-        if _c.mr_utf8_valid(key.at, key.size) != key.size:
+        if not is_binary and _c.mr_utf8_valid(key.at, key.size) != key.size:
             raise UnicodeError((<const char *>key.at)[:key.size])
         while cursor < line_end:
             batch.column[0].strings[row] = key

@@ -6,9 +6,9 @@ or context that it expects.
 
 from __future__ import annotations
 
+from mrcore.engine.operators.task_state import sees_task
 from mrcore.engine.operators.user_functions import MAP_PARTITIONS, PythonFunction
 from mrcore.plan import nodes
-from mrcore.stages.operators.task_bounds import sees_task
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

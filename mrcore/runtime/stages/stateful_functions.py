@@ -10,11 +10,8 @@ from __future__ import annotations
 import collections
 
 from mrcore.base.notes import note
-from mrcore.engine.operators.pairs import GroupPairs
-from mrcore.engine.operators.user_functions import MapRowBatches, PythonFunction, side_effects_of
+from mrcore.engine.operators.task_state import divided_variable
 from mrcore.engine.spec import RunSource
-from mrcore.engine.udf.side_effects import SideEffects
-from mrcore.stages.operators.task_bounds import has_task_state
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -52,7 +49,7 @@ class StateNotes:
                     self._check_operator(operator)
 
     def _check_operator(self, operator: Operator | None) -> None:
-        if operator is None or not (variable := self._divided_variable(operator)):
+        if operator is None or not (variable := divided_variable(operator, has_one_worker=self._slots == 1)):
             return
         text = (
             f"{operator.describe()} changes {variable}, of which each task or worker has its own copy: if the result "
@@ -62,26 +59,3 @@ class StateNotes:
         if text not in self._printed:
             self._printed.add(text)
             note(text)
-
-    def _divided_variable(self, operator: Operator) -> str:
-        """Returns the name of a variable that an operator changes and that tasks do not share, or "" if it has none."""
-        if isinstance(operator, MapRowBatches):
-            effects = side_effects_of(operator.function)
-            teardown = None
-        elif isinstance(operator, PythonFunction):
-            effects = side_effects_of(operator.function, operator.setup)
-            teardown = operator.teardown
-        elif isinstance(operator, GroupPairs) and operator.reduce is not None:
-            effects = side_effects_of(operator.reduce, operator.setup)
-            teardown = operator.teardown
-        else:
-            return ""
-        changes = [change for change in effects.changes if not (change.is_lazy or change.is_cached)]
-        if has_task_state(operator):  # its splits are fixed, and the manual says that its attributes last for one task
-            changes = [change for change in changes if change.place is not None]
-        if changes and teardown is not None:  # see mrcore.engine.python.task_globals for what teardown reads
-            emitted = SideEffects(teardown.value).places
-            changes = [change for change in changes if change.place not in emitted]
-        elif self._slots == 1:  # all tasks have the globals of one worker
-            changes = [change for change in changes if change.place is None]
-        return changes[0].name if changes else ""

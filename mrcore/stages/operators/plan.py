@@ -11,6 +11,7 @@ import msgspec
 from mrcore.base import config
 from mrcore.engine.minimum_memory import MERGE_LEAST, combiner_least, grouped_merge_least
 from mrcore.engine.operators.pairs import GroupPairs
+from mrcore.engine.operators.task_state import has_task_state, may_read_task
 from mrcore.engine.operators.text import ParseLines, Tokenize
 from mrcore.engine.operators.user_functions import PythonFunction
 from mrcore.plan.physical import fusion, input_splits
@@ -26,7 +27,7 @@ from mrcore.plan.physical.partitions import (
 )
 from mrcore.plan.physical.scans import Files, Rows, Stored
 from mrcore.stages.kind import StageIdentity, StageKind
-from mrcore.stages.operators.task_bounds import functions_see_tasks, has_task_state, may_read_task, shows_parts
+from mrcore.stages.operators.task_bounds import functions_see_tasks, shows_parts
 from mrcore.stages.operators.task_plans import task_plans
 from mrcore.stages.operators.translated_maps import Decision, decide_translation
 

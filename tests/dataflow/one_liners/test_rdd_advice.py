@@ -154,11 +154,8 @@ def test_advice_for_arguments_runs(call, name):
     follow(message, name, datasets.get(call.partition(".")[0]), path="book.txt")
 
 
-@pytest.mark.parametrize(("items", "expected"), [([3, 1, 3], {1, 3}), ([3], {3}), ([], set())])
-def test_the_advice_for_fold_allows_a_state_of_another_type(items, expected):
-    def add(state, more):
-        return state | (more if isinstance(more, set) else {more})
-
-    dataset = mr.from_items(items)
-    advice = error_of(lambda: dataset.fold).partition("; ")[0]
-    assert follow(advice, "fold", dataset, zero=set(), f=add) == [expected]
+@pytest.mark.parametrize("size", [0, 1, 30_000])
+def test_the_advice_for_fold_allows_a_state_of_another_type(size):
+    dataset = mr.from_items(["ab"] * size)
+    advice = error_of(lambda: dataset.fold).partition("; without")[0]
+    assert follow(advice, "fold", dataset, f=lambda total, word: total + len(word)) == [2 * size]

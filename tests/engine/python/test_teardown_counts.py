@@ -102,12 +102,14 @@ def counts_of(shell, kind, place, bad_lines=0, token=None):
             ["-j", place] if token is None else ["--executor", "cluster", "--coordinator", place, "--token-file", token]
         )
         done = shell.run("run", "job.py", "in", "--split", "2KiB", "--skip-bad", skip_bad, *where)
-        out, err = done.out, done.err
+        out = done.out
+        err = done.err
     else:
         shell.write("main.py", ((JOB if kind == "script" else "from job import Job\n") + RUN).encode())
         command = [sys.executable, "main.py", place, skip_bad, *filter(None, [token])]
         done = subprocess.run(command, cwd=shell.folder, env=shell.env, capture_output=True, check=False)
-        out, err = done.stdout, done.stderr
+        out = done.stdout
+        err = done.stderr
     assert [line for line in err.splitlines() if b"skipped" not in line] == []
     counts = dict(line.split("\t") for line in out.decode().splitlines())
     assert len(counts) == WAYS

@@ -181,8 +181,24 @@ def test_the_commands_read_an_index_whole():
     assert mrcore("aggregate", "--agg", "count", "--has-header", "out/") == b"count\n2\n"
 
 
-def test_the_lines_of_a_streaming_job_are_detected_like_other_lines():
-    Path("in.txt").write_text("a\t1\nb\t2\nc\t3\n")
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("a\t1\nb\t2\nc\t3\n", [("a", 1), ("b", 2), ("c", 3)]),
+        ("a,b\t1\nc,d\t2\ne,f\t3\n", [("a,b", 1), ("c,d", 2), ("e,f", 3)]),
+        ("1,2\t1\n1,3\t1\n2,4\t1\n", [("1,2", 1), ("1,3", 1), ("2,4", 1)]),
+        ("a name\tn\nb\t2\nc\t3\n", [("b", 2), ("c", 3)]),
+    ],
+)
+def test_only_the_header_of_a_streaming_job_is_detected(text, expected):
+    Path("in.txt").write_text(text)
     options = ["-mapper", "cat", "-reducer", "cat", "-input", "in.txt", "-output", "out"]
     subprocess.run([sys.executable, "-P", "-m", "mrcore", "streaming", *options], capture_output=True, check=True)
-    assert rows_of() == [("a", 1), ("b", 2), ("c", 3)]
+    assert rows_of() == expected
+
+
+def test_a_late_key_with_fewer_tabs_gets_a_remedy_that_works():
+    count_lines("".join(f"key{number}\tv\n" for number in range(150_000)) + "z\n", reducers=1)
+    with pytest.raises(mr.BadRecordError, match="read whole keys with"):
+        rows_of()
+    assert rows_of(header=["key", "value"])[-1] == ("z", 1)
