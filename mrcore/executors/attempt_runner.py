@@ -149,6 +149,8 @@ class Runner:
                 env.traceparent = start.traceparent or traceparent_of(self._trace, start.attempt)
                 if spec.code.places:
                     self._prepare_functions()
+                if spec.code.variables:
+                    self._watch_imports(spec.code.variables)
             name = str(start.attempt)
             env.output = env.file(name.encode())
             env.task_name = start.attempt.task_name
@@ -252,6 +254,21 @@ class Runner:
             self._checked_libraries.update(unchecked)
             for difference in differences(unchecked):
                 note("log", OTHER_VERSION + "\0".join(difference))
+
+    def _watch_imports(self, variables: tuple[ModuleVariable, ...]) -> None:
+        """Accepts each variable that has the driver's value right after its import, because a task may change it.
+
+        The others are compared again after the attempt, because the import of another module may assign them.
+        """
+        from mrcore.engine.udf.module_files import module_finder
+        from mrcore.engine.udf.module_variables import digest_of_variable
+
+        def accept_equal(imported: str) -> None:
+            for module, name, digest in variables:
+                if module == imported and digest_of_variable(module, name) == digest:
+                    self._checked_variables.add((module, name))
+
+        module_finder().after_import = accept_equal
 
     def _compare_variables(self, variables: tuple[ModuleVariable, ...], note: Callable[[str, str], None]) -> None:
         """Reports the variables of user modules loaded since the last attempt whose value differs from the driver's."""

@@ -12,7 +12,8 @@ indicate that a file has not been read, or a table not created. So it restores o
 tasks have changed. It misses data in library objects, and in modules that a function imports when it runs.
 
 A ``teardown`` that only adds to counters keeps its worker and its model, because such counts are usually kept in
-``self``. If it reads a changed global, a script's definitions are reloaded, and the user gets a note.
+``self``. If it reads a changed global, a script's definitions are reloaded. That and any other ``teardown`` that reads
+a changed global without emitting pairs gets a note.
 """
 
 from __future__ import annotations
@@ -200,12 +201,14 @@ def globals_emitted_once(teardown: Any, definitions: LoadedDefinitions | None) -
         if is_changed:
             definitions.load_again()
         if is_changed or initial_state.counted_variable:
-            _report_counted_global(teardown, initial_state.counted_variable)
+            _report_kept_global(teardown, "adds to a counter", initial_state.counted_variable)
+    elif has_ended_empty and initial_state.counted_variable and initial_state.would_be_emitted():
+        _report_kept_global(teardown, "emitted no pairs", initial_state.counted_variable)
 
 
-def _report_counted_global(teardown: Any, variable: str) -> None:
+def _report_kept_global(teardown: Any, action: str, variable: str) -> None:
     problem = (
-        f"{UserObject(teardown)}() adds to a counter, and reads {variable or 'a global'}, which tasks change and a "
-        "worker may keep from task to task"
+        f"{UserObject(teardown)}() {action}, and reads {variable or 'a global'}, which tasks change and a worker may "
+        "keep from task to task"
     )
-    report(Kind("", problem, "if the counter gets that value, earlier tasks may count again: keep it in self"), 0)
+    report(Kind("", problem, "if it should hold the values of one task only, keep it in self"), 0)

@@ -21,7 +21,7 @@ from mrcore.storage.inputs.source_file import read_source
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
     from types import CodeType, ModuleType
 
 _BLOCK_BYTES = 1 << 16
@@ -32,10 +32,12 @@ class ModuleFinder:
 
     Attributes:
         expected: the required XXH3-128 of each file, by path. Files that are not listed are accepted.
+        after_import: called with the name of each user module, as soon as its code has run.
     """
 
     def __init__(self) -> None:
         self.expected: Mapping[str, str] = {}
+        self.after_import: Callable[[str], None] = lambda name: None
 
     def find_spec(
         self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
@@ -59,6 +61,7 @@ class _Loader(SourceFileLoader):
     def exec_module(self, module: ModuleType) -> None:
         with_own_imports(module)
         super().exec_module(module)
+        self._finder.after_import(self.name)
 
     def get_code(self, fullname: str) -> CodeType | None:
         """Returns the module's code, after checking that its file has the same checksum as in the driver."""

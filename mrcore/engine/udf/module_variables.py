@@ -5,7 +5,7 @@ driver sends a digest of each variable that the job's functions read, and each w
 The values are not sent: a path, a host name or a secret may rightly differ between machines.
 
 A digest covers plain data. Of a large container it covers only the length, and of a library's object only the class,
-so a change within these goes unnoticed.
+so a change within these goes unnoticed. So does a change of order.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ def warning(module: str, name: str) -> str:
     """Returns the warning about a variable whose digests differ, without its prefix."""
     return (
         f"{module}.{name} has another value in the workers than in your program, because workers import {module} "
-        "afresh: if your program has changed it, pass the value to the job instead, as an argument or in a closure"
+        "afresh: if the job needs your program's value, pass it as an argument or in a closure"
     )
 
 
@@ -75,7 +75,7 @@ def _outline(value: Any, items_max: int, libraries: LibraryModules) -> str:
     if str(kind.__module__).partition(".")[0] in _PRINTABLE_PACKAGES:
         return repr(value)
     if kind is re.Pattern:
-        return repr((value.pattern, value.flags))
+        return repr((sorted(value.pattern), value.flags))  # its alternatives are often joined from a set
     if kind is types.FunctionType or issubclass(kind, type):
         return f"{value.__module__}.{value.__qualname__}"
     if issubclass(kind, types.ModuleType):  # the variables that are read through it have their own digests
@@ -89,8 +89,8 @@ def _outline(value: Any, items_max: int, libraries: LibraryModules) -> str:
             items = [
                 f"{key}: {_outline(item, share, libraries)}" for key, item in zip(items, value.values(), strict=True)
             ]
-        # The order of a set, and of a dict that was made from one, depends on the hash seed.
-        return f"{kind.__name__}({', '.join(sorted(items) if issubclass(kind, dict | set | frozenset) else items)})"
+        # The order of a set, and of any container that was made from one, depends on the hash seed.
+        return f"{kind.__name__}({', '.join(sorted(items))})"
     if kind.__name__ in _RECORD_TYPES or libraries.version(kind.__module__) is None:
         # Private attributes are mostly caches, which the program and the workers fill differently.
         state = object.__getstate__(value)

@@ -199,6 +199,69 @@ def test_a_cluster_warns_of_the_same_variables(shell, cluster, tmp_path):  # noq
     check_warnings(shell, cluster.server.addresses[0], str(tmp_path / "token"))
 
 
+UNCHANGED = """
+import collections, re
+
+counts = collections.Counter()
+STOP = {"the", "of", "and", "to", "in", "is", "it", "as"}
+STOP_LIST = list(STOP)
+STOP_PATTERN = re.compile("|".join(STOP))
+"""
+UNSEEN_CHANGE = """
+import mrcore as mr
+import tally
+
+class Job(mr.MapReduce):
+    def box(self):
+        return tally.counts
+
+    def map(self, line, ctx):
+        self.box()[line] += len(tally.STOP_LIST) + bool(tally.STOP_PATTERN)
+
+    def teardown(self, ctx):
+        yield from tally.counts.items()
+
+print(len(list(mr.run(Job, "in").read())))
+"""
+
+
+def test_a_change_by_a_task_and_the_order_of_a_set_get_no_warning(shell):
+    shell.write("tally.py", UNCHANGED.encode())
+    shell.env["PYTHONHASHSEED"] = "random"
+    assert run(shell, UNSEEN_CHANGE) == ("3\n", [])
+
+
+SILENT_TEARDOWN = """
+import mrcore as mr
+
+lines = []
+
+class Job(mr.MapReduce):
+    def map(self, line, ctx):
+        lines.append(line)
+
+    def teardown(self, ctx):
+        {}
+"""
+
+
+@pytest.mark.parametrize(
+    ("teardown", "is_noted"),
+    [
+        ("print(lines)", True),
+        ("if len(lines) > 100: yield 1, 1", True),
+        ("print(lines); lines.clear()", False),
+        ("if ctx.phase == 'map': yield 1, len(lines)", False),
+    ],
+)
+def test_a_teardown_that_reads_a_changed_global_and_emits_nothing_gets_a_note(shell, teardown, is_noted):
+    shell.write("in", b"a\nb\n")
+    shell.write("job.py", SILENT_TEARDOWN.format(teardown).encode())
+    done = shell.run("run", "job.py", "in", "-j", "1")
+    assert done.status == 0
+    assert (b"Job.teardown() emitted no pairs, and reads lines" in done.err) == is_noted
+
+
 def test_the_warning_also_explains_a_failure(shell):
     shell.write("settings.py", b"FACTOR = None\n")
     script = """
