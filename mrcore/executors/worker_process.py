@@ -96,6 +96,7 @@ class WorkerProcess:
         pid: the process id.
         control: the parent's end of the socket pair. It becomes readable when the worker is idle again or dead.
         jobs: how many jobs and questions the worker has been sent. A clone starts at 1.
+        has_run_tasks: whether it, or the process of which it is a clone, has been assigned to a job.
         refuses_user_code: whether the worker cannot run user functions, because it is a fork of the program, has loaded
             pyarrow without NumPy for a question, or is a clone of such a process.
         pidfd: becomes readable when the process exits; -1 if the system has no pidfds. End of file on ``control`` is
@@ -115,6 +116,7 @@ class WorkerProcess:
         self._status: int | None = None
         self._is_killed = False  # whether the parent has killed the worker and its descendants
         self.jobs = 0
+        self.has_run_tasks = False
         self.refuses_user_code = False
         if clone is not None:
             self._channel, self.pid = clone
@@ -150,6 +152,7 @@ class WorkerProcess:
     def attach(self, attach: Attach) -> None:
         """Assigns this worker, which must be idle, to a job. Does nothing if the worker is dead."""
         self.jobs += 1
+        self.has_run_tasks = True
         with contextlib.suppress(OSError):
             self.control.sendall(encode_frame(encode_attach(attach)))
 

@@ -104,12 +104,12 @@ print(found[0] == found[1])
 
 @pytest.mark.slow
 def test_a_module_edited_between_jobs_is_reloaded(program, shell):
-    shell.write("mine.py", b"ANSWER = 1\ndef answer(line):\n    return ANSWER\n")
+    shell.write("mine.py", b"def answer(line):\n    return 1\n")
     assert program("""
 import importlib
 import mine
 print(once(mine.answer))
-open("mine.py", "w").write("ANSWER = 22\\ndef answer(line):\\n    return ANSWER\\n")
+open("mine.py", "w").write("def answer(line):\\n    return 22\\n")
 print(once(mine.answer))
 """) == [1, 22]
 
@@ -166,14 +166,14 @@ print(pids())
 @pytest.mark.slow
 def test_a_module_edit_takes_effect_with_many_warm_workers(program, shell):
     """More of them than a task has attempts."""
-    shell.write("mine.py", b"ANSWER = 1\ndef answer(line):\n    return ANSWER\n")
+    shell.write("mine.py", b"def answer(line):\n    return 1\n")
     assert program("""
 import mine
 def many():
     answers = mr.from_items(list(range(40))).map(mine.answer).map(lambda one: (one, mine.answer(one)))
     return set(answers.collect(mr.Local(workers=5)))
 print(many())
-open("mine.py", "w").write("ANSWER = 22\\ndef answer(line):\\n    return ANSWER\\n")
+open("mine.py", "w").write("def answer(line):\\n    return 22\\n")
 print(many())
 """) == [{(1, 1)}, {(22, 22)}]
 
@@ -212,3 +212,16 @@ before = once(found)
 once(leave)
 print([before == once(found), before == state()])
 """) == [[True, True]]
+
+
+@pytest.mark.slow
+def test_a_worker_that_has_loaded_pyarrow_without_numpy_does_not_become_the_template(program, shell):
+    shell.write("mine.py", b"def answer(line):\n    return 1\n")
+    assert program("""
+import mine
+threading.Thread(target=threading.Event().wait, daemon=True).start()  # so that workers are spawned, not forked
+mr.read_text("in").words().count().write_tsv("counts/", executor=mr.Local(workers=1))
+mr.read_text("in").write_parquet("table/", executor=mr.Local(workers=1))
+print(once(mine.answer))
+print(once(mine.answer))
+""") == [1, 1]

@@ -124,7 +124,7 @@ class WorkerPool:
             self._ask(template, wanted._replace(places=None), 0, Question(modules=modules))
 
     def _choose_template(self, wanted: ProcessEnvironment) -> WorkerProcess | None:
-        """Replaces the template with an idle worker that has run no user function, or else with a spawned process.
+        """Replaces the template with an idle worker that has run no task, or else with a spawned process.
 
         Returns None if the template is busy, or if spawning fails.
         """
@@ -133,16 +133,14 @@ class WorkerPool:
                 return None
             self._close_process(self._template.process)
         self._await_clones(wanted)
+        # Even a native task may have left something that user functions cannot run with, such as pyarrow without NumPy.
+        unused = self._take_idle(lambda idle: idle.fits(wanted) and not idle.process.has_run_tasks)
         try:
-            process = self._take_unused(wanted) or WorkerProcess(variables=wanted.variables)
+            process = unused or WorkerProcess(variables=wanted.variables)
         except OSError:  # take() will report the error
             return None
         self.adopt(process, wanted.variables)
         return self._available_template(wanted)
-
-    def _take_unused(self, wanted: ProcessEnvironment) -> WorkerProcess | None:
-        """Removes and returns an idle worker that has run no user function, and so can fork others."""
-        return self._take_idle(lambda idle: idle.fits(wanted) and idle.environment.places is None)
 
     def prepare(
         self,
@@ -176,7 +174,7 @@ class WorkerPool:
             return
         process = self._available_template(wanted)
         if process is None:
-            process = self._take_unused(wanted)
+            process = self._take_idle(lambda idle: idle.fits(wanted) and idle.environment.places is None)
         if process is None:
             try:
                 process = WorkerProcess()
@@ -301,6 +299,7 @@ class WorkerPool:
                 pids = decode_clones(payload)
                 for pid in pids:
                     clone = WorkerProcess(clone=(pending.channels.pop(0), pid))
+                    clone.has_run_tasks = process.has_run_tasks
                     clone.refuses_user_code = process.refuses_user_code
                     if self._is_template(process):
                         self._clones = [older for older in self._clones if not older.is_closed]
