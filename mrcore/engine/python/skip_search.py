@@ -76,22 +76,22 @@ class _SkipSearch:
         self._env = env
         self._limit = spec.code.skips
         self._inputs = len(spec.source.segments if isinstance(spec.source, ElementSource) else spec.spans)
-        self._found = SkipProgress.take_over(spec.code, env)
+        self._progress = SkipProgress.take_over(spec.code, env)
         self._last_error = FailedRecords(0)  # the error that ended the last pass
         self._reported_bytes = 0
 
     @property
     def _failed(self) -> FailedRecords | None:
         """The number of bad records, including those that crashed, and the error of one. None if there are none."""
-        count = len(self._found.bad) + len(self._env.skip)
-        example = self._found.example if self._found.bad else FailedRecords(0)
+        count = len(self._progress.bad) + len(self._env.skip)
+        example = self._progress.example if self._progress.bad else FailedRecords(0)
         return msgspec.structs.replace(example, count=count) if count else None
 
     def run_continuing(self) -> TaskResult | None:
         """Alternates searches and confirmations. Returns None if their evidence is inconsistent."""
-        found = self._found
-        while found.searches < SEARCHES_MAX and not found.is_restarting:
-            earlier = found.suspects
+        progress = self._progress
+        while progress.searches < SEARCHES_MAX and not progress.is_restarting:
+            earlier = progress.suspects
             suspects = self._search(self._may_be_within_limit)
             if not isinstance(suspects, Failures):
                 return suspects
@@ -99,8 +99,8 @@ class _SkipSearch:
                 return None
             if any(earlier_at >= at for earlier_at, at in itertools.pairwise(suspects.positions)):
                 return None  # confirmation needs an input that is read in the order of its offsets
-            if found.bad and any(at < found.bad[-1] and not _has(earlier, at) for at in suspects.positions):
-                found.bad = _NONE  # later records were judged in a state that this record should not have changed
+            if progress.bad and any(at < progress.bad[-1] and not _has(earlier, at) for at in suspects.positions):
+                progress.bad = _NONE  # later records were judged in a state that this record should not have changed
             elif not self._confirm_all(suspects):
                 # A function that remembers its previous record fails on the record after each bad one.
                 firsts = array("q", [index for index in range(len(suspects)) if not suspects.is_consecutive(index)])
@@ -108,16 +108,16 @@ class _SkipSearch:
                     return None
                 if len(firsts) < len(suspects):
                     self._confirm(suspects, firsts, runs_all=True)
-            found.suspects = suspects.positions
-            found.searches += 1
+            progress.suspects = suspects.positions
+            progress.searches += 1
         return None
 
     def run_restarting(self) -> TaskResult:
         """Starts over, and ends each pass at its first failure."""
-        if not self._found.is_restarting:
-            self._found.is_restarting = True
-            self._found.bad = _NONE
-        failed_once = self._found.failed_once
+        if not self._progress.is_restarting:
+            self._progress.is_restarting = True
+            self._progress.bad = _NONE
+        failed_once = self._progress.failed_once
         while isinstance(suspects := self._search(lambda failures: False), Failures):
             (position,) = suspects.positions
             if position in failed_once:
@@ -131,7 +131,7 @@ class _SkipSearch:
 
     def _may_be_within_limit(self, suspects: Failures) -> bool:
         """Whether a search should go on. A few suspects after each bad record may be good, and do not count."""
-        skips_left = self._limit - len(self._found.bad)
+        skips_left = self._limit - len(self._progress.bad)
         return suspects.runs <= skips_left and len(suspects) <= min(
             skips_left + FOLLOWERS * suspects.runs, SUSPECTS_MAX
         )
@@ -139,15 +139,15 @@ class _SkipSearch:
     def _search(self, continues: Callable[[Failures], bool]) -> TaskResult | Failures:
         """Runs the task without the bad records, and returns its result or its failures."""
         if self._env.definitions is not None and self._env.definitions.needs_new_worker:
-            self._found.hand_over(self._env)
+            self._progress.hand_over(self._env)
             raise NewWorkerNeeded
         failures = Failures(continues)
-        search = TaskPass(self._inputs, self._found.bad, self._found.reasons, failures.handle)
+        search = TaskPass(self._inputs, self._progress.bad, self._progress.reasons, failures.handle)
         if (result := self._run_pass(search, failures)) is None:
             return failures
         findings = result.findings
-        if self._found.bad and not search.has_reported:  # the user would otherwise never see an exception
-            findings += (Finding(_UNLISTED, 0, f"one failed with {self._found.reasons[self._found.bad[0]]}"),)
+        if self._progress.bad and not search.has_reported:  # the user would otherwise never see an exception
+            findings += (Finding(_UNLISTED, 0, f"one failed with {self._progress.reasons[self._progress.bad[0]]}"),)
         return msgspec.structs.replace(result, failed=self._failed, findings=findings)
 
     def _confirm_all(self, suspects: Failures) -> bool:
@@ -166,7 +166,7 @@ class _SkipSearch:
             expected = _ExpectedFailures(suspects, members, allows_consecutive=len(indexes) < len(suspects))
             if runs_all:
                 others = (at for at in suspects.positions if not _has(expected.positions, at))
-                listed = _merged(self._found.bad, others)
+                listed = _merged(self._progress.bad, others)
             else:
                 last_good = (suspects.last_good[index] for index in members)
                 listed = _merged(expected.positions, (at for at in last_good if at != NO_POSITION))
@@ -184,9 +184,9 @@ class _SkipSearch:
 
     def _accept(self, positions: Iterable[int], reasons: dict[int, str]) -> None:
         """Adds bad records, one of which has ended the last pass. Raises its error if they exceed the limit."""
-        self._found.bad = _merged(self._found.bad, positions)
-        self._found.reasons |= reasons
-        self._found.example = self._last_error
+        self._progress.bad = _merged(self._progress.bad, positions)
+        self._progress.reasons |= reasons
+        self._progress.example = self._last_error
         if (failed := self._failed) is not None and failed.count > self._limit:
             raise failed.limit_error(self._limit)
 
