@@ -18,6 +18,7 @@ from mrcore.streaming.runner.run import StreamResult, identity_of, run_stream
 from mrcore.streaming.runner.state_folder import StateChangedError, StateTakenError, read_stored_identity
 from mrcore.streaming.runner.stored import StoredStream
 from mrcore.streaming.runner.upgrade_checks import check_start
+from mrcore.streaming.sinks.epoch_sinks import StreamDrainedError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -69,18 +70,29 @@ def _run_local(plan: StreamPlan, began: Began, stopped: threading.Event) -> Stre
                 note(f"{shown(plan.state)}: standing by for the process that runs the stream")
             if stopped.wait(LOCK_POLL_S):
                 return _empty_result(plan)
-        if (record := find_record(plan.state)) is not None and record.outcome == "drained":
-            with contextlib.suppress(MrcoreError):  # the record may belong to a deleted state
-                if (stored := StoredStream(plan.state)).is_drained:
-                    return _empty_result(plan, stored.progress.counters, is_drained=True)
+        record = find_record(plan.state)
+        if record is not None and record.outcome == "drained" and (result := _result_if_drained(plan)) is not None:
+            return result
         try:
             return run_stream(_replan_if_changed(plan, plan.state), begin)
+        except StreamDrainedError:  # the history has no record, or another standby has drained the stream meanwhile
+            if (result := _result_if_drained(plan)) is None:
+                raise
+            return result
         except (OutputExistsError, StateChangedError) as error:
             is_race = isinstance(error, StateTakenError | StateChangedError) or is_stream_running(plan.state)
             if has_begun or not is_race:
                 raise
         if stopped.wait(LOCK_POLL_S):
             return _empty_result(plan)
+
+
+def _result_if_drained(plan: StreamPlan) -> StreamResult | None:
+    """Returns a standby's result if its local state was drained. A record or a sink may belong to a deleted state."""
+    with contextlib.suppress(MrcoreError):
+        if (stored := StoredStream(plan.state)).is_drained:
+            return _empty_result(plan, stored.progress.counters, is_drained=True)
+    return None
 
 
 def _run_in_store(plan: StreamPlan, began: Began, waits: Callable[[], None], stopped: threading.Event) -> StreamResult:

@@ -30,6 +30,10 @@ if TYPE_CHECKING:
     from mrcore.streaming.sinks.refused_rows import StreamRefusals
 
 
+class StreamDrainedError(UsageError):
+    """The sinks of a stream have recorded its drain, so it cannot run again."""
+
+
 class EpochSink(Protocol):
     """An open sink, which makes the rows of each epoch visible to its readers.
 
@@ -154,7 +158,7 @@ class EpochSinks:
         sync, outages, refusals, on_partial: see :class:`EpochSinkContext`.
 
     Raises:
-        UsageError: the stream was drained.
+        StreamDrainedError: the stream was drained.
         MrcoreError: a sink failed to open.
     """
 
@@ -212,7 +216,9 @@ class EpochSinks:
                 self._call(functools.partial(self._open, end, context))
             if {sink.is_finished for sink in self._sinks} - {None} == {True}:
                 name = shown(ends[0].name)
-                raise UsageError(f"the stream was drained and cannot restart: {name}: use a new state and output")
+                raise StreamDrainedError(
+                    f"the stream was drained and cannot restart: {name}: use a new state and output"
+                )
         except BaseException:
             self.close()
             raise

@@ -13,11 +13,13 @@ from watched_streams import until
 import mrcore as mr
 from mrcore.errors import CorruptionError
 from mrcore.storage.inputs.attachments import STORES_VARIABLE
+from mrcore.storage.job_history.stream_records import forget_record
 from mrcore.storage.stores import access, lease
 from mrcore.streaming.failover import holder, store_folder
 from mrcore.streaming.failover.entries import decode_entry, encode_entry
 from mrcore.streaming.failover.journal import StoreJournal
 from mrcore.streaming.failover.read_only import read_contents
+from mrcore.streaming.runner import standby as standby_module
 from mrcore.streaming.runner.handle import StreamHandle
 from tests.stores.folder_store import FolderStore
 
@@ -103,6 +105,30 @@ def test_a_standby_takes_over_at_a_stop_and_ends_after_a_drain(tmp_path, state):
     assert third.is_standby and second.drain().is_drained
     assert (third.wait().is_drained, third.wait().epochs) == (True, 0)
     assert found_counts(tmp_path) == expected_counts(tmp_path)
+
+
+def test_a_standby_ends_if_another_process_drains_the_stream_just_before_its_turn(tmp_path, monkeypatch):
+    Log(tmp_path).send_clicks(50)
+    state = tmp_path / "state"
+    has_read(submit(tmp_path, state=state), 50).stop()
+    run_stream = standby_module.run_stream
+
+    def run_after_another_process(plan, began):
+        if plan.settings.standby:
+            assert submit(tmp_path, state=state).drain().is_drained
+        return run_stream(plan, began)
+
+    monkeypatch.setattr(standby_module, "run_stream", run_after_another_process)
+    result = submit(tmp_path, state=state, standby=True).wait()
+    assert (result.is_drained, result.epochs) == (True, 0)
+    assert found_counts(tmp_path) == expected_counts(tmp_path)
+
+
+def test_a_standby_ends_after_a_drain_that_the_history_does_not_record(tmp_path):
+    Log(tmp_path).send_clicks(50)
+    submit(tmp_path, state=tmp_path / "state").drain()
+    forget_record(os.fsencode(tmp_path / "state"))
+    assert submit(tmp_path, state=tmp_path / "state", standby=True).wait().is_drained
 
 
 def test_a_standby_publishes_the_last_epoch_of_a_holder_that_has_failed_in_its_drain(tmp_path, state, monkeypatch):
