@@ -1982,7 +1982,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             [{'amount': 40.0}, {'amount': 12.5}, {'amount': 7.25}, {'amount': None}]
         """
         from mrcore.dataflow.methods.column_checks import order_of
-        from mrcore.plan.text_numbers import fit_order
+        from mrcore.plan.sort_keys import fit_order
 
         if any(map(callable, columns)):
             if len(columns) > 1:

@@ -37,14 +37,14 @@ from mrcore.formats.row_form import NUMBERS, JsonLines
 from mrcore.kernels.formats.csv import is_missing
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.plan.logical_types import value_of
-from mrcore.plan.nodes import Select, SelectRemaining, Table, cached_in_nodes, first_source
+from mrcore.plan.nodes import Select, Table, cached_in_nodes, first_source
 from mrcore.plan.properties import columns_of, schema_of
-from mrcore.plan.schemas import ELEMENTS, NO_COLUMNS, TIMEDELTA, unused_name
+from mrcore.plan.schemas import ELEMENTS, NO_COLUMNS, TIMEDELTA
 from mrcore.plan.sparse_columns import with_later_numbers
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.operators.row_spec import RowAggregate
@@ -52,8 +52,6 @@ if TYPE_CHECKING:
     from mrcore.plan.logical_types import Value
     from mrcore.plan.nodes import GroupBy, Node
     from mrcore.plan.schemas import Schema
-
-    Order = tuple[tuple[str, bool], ...]
 
 PARSED = f"{HIDDEN}parsed "
 """The name prefix of the parsed columns that aggregates read instead of text. Printed plans show the text column."""
@@ -537,32 +535,6 @@ def sort_key_of(rows: Node, name: str) -> Expression:
             return times
     _note_text_ordering(rows, name, column)
     return Col(name)
-
-
-def fit_order(rows: Node, order: Order, create_sort: Callable[[Node, Order], Node]) -> Node:
-    """Returns ``create_sort(rows, order)``, sorting by temporary columns where a key must be converted first.
-
-    For example, a text column of numbers is sorted by the parsed numbers.
-    """
-    schema = schema_of(rows) or NO_COLUMNS
-    key_columns: dict[str, Expression] = {}
-    new_order = []
-    for name, descends in order:
-        key = sort_key_of(rows, name)
-        if key != Col(name):
-            is_time = schema[name].type == "string" and not schema[name].numbers
-            name = unused_name(f"{name} as {'time' if is_time else 'number'}", schema)
-            key_columns[name] = key
-        new_order.append((name, descends))
-    if not key_columns:
-        return create_sort(rows, order)
-    from mrcore.plan.json_keys import without_extra_keys
-
-    original_columns = tuple([(column.name, Col(column.name)) for column in columns_of(rows) or ()])
-    rows = Select(rows, tuple(key_columns.items()), True)
-    return SelectRemaining(
-        create_sort(without_extra_keys(rows, columns_of(rows) or ()), tuple(new_order)), original_columns
-    )
 
 
 def fit_columns(rows: Node, other_columns: Mapping[str, Column]) -> Node:

@@ -27,10 +27,10 @@ from mrcore.plan.clocks import has_event_time
 from mrcore.plan.lists import field_paths, with_field_columns
 from mrcore.plan.nodes import GroupBy
 from mrcore.plan.properties import columns_of, schema_of
+from mrcore.plan.sort_keys import fit_order
 from mrcore.plan.text_numbers import (
     PARSED,
     fit_aggregates,
-    fit_order,
     note_float_keys,
     why_text_in,
     with_original_texts,
