@@ -463,7 +463,7 @@ static mr_status compute_step(const mr_vector *vector, const mr_step *step, mr_c
         choose(vector, out, a, b, c, count);
     } else if (operation <= MR_PART) {
         mr_compute_text(vector, step, column, count);
-    } else if (operation <= MR_SECONDS) {
+    } else if (operation <= MR_SECONDS || operation == MR_CLAMPED_TIME) {
         mr_compute_time(operation, out, a, b, count);
     } else if (operation == MR_IS_IN) {
         is_in(out, a, b, count);

@@ -62,7 +62,8 @@ typedef enum {
     MR_REPEAT = 43,      /* fills all rows with a constant, the only value of the set a */
     MR_PARSE = 44,       /* parses text or JSON as an int or float; text that satisfies mr_is_missing() gives null */
     MR_CALL = 45,        /* calls mr_step.function */
-    MR_PARSE_STRICT = 46 /* like PARSE, but rejects leading zeros */
+    MR_PARSE_STRICT = 46, /* like PARSE, but rejects leading zeros */
+    MR_CLAMPED_TIME = 47 /* parses text with mr_time_parse_clamped(); b is "DMY", "MDY", "YMD" or empty */
 } mr_operation;
 
 /* An operation implemented outside the interpreter. `state` holds its options; the other arguments are as for

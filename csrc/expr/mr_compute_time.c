@@ -52,12 +52,22 @@ static int parse_time(mr_type type, mr_string text, const char *format, int64_t 
     return 1;
 }
 
+/* Parses text like parse_time(), but clamps times that are out of range. `first` is the first field of a date, or 0. */
+static int parse_clamped_time(mr_type type, mr_string text, char first, int64_t *value)
+{
+    if (!first && parse_time(type, text, 0, value)) /* which is faster for ISO 8601 */
+        return 1;
+    mr_time_kind kind = type == MR_TYPE_DATE ? MR_TIME_DAY : MR_TIME_TIMESTAMP;
+    return mr_time_parse_clamped(text.at, text.size, first, kind, value) == MR_OK;
+}
+
 /* Runs one operation on dates or timestamps: extracts a field, computes a difference in seconds, or converts to the
  * type of `out`. Text that is not a valid time gives null. */
 void mr_compute_time(mr_operation operation, mr_column *out, const mr_column *a, const mr_column *b, size_t rows)
 {
     char format[MR_FORMAT_BYTES + 1] = "";
-    int has_format = operation == MR_TO_TIME && b != a && rows; /* b is then a constant format string */
+    int is_parse = operation == MR_TO_TIME || operation == MR_CLAMPED_TIME;
+    int has_format = is_parse && b != a && rows; /* b is then a constant format string */
     if (has_format && b->strings[0].size && b->strings[0].size <= MR_FORMAT_BYTES)
         memcpy(format, b->strings[0].at, b->strings[0].size);
     mr_nulls_join(out, a, operation == MR_SECONDS ? b : a, rows);
@@ -69,6 +79,10 @@ void mr_compute_time(mr_operation operation, mr_column *out, const mr_column *a,
             double seconds = (double)(int64_t)(a->numbers[i] - b->numbers[i]) / 1e6;
             memcpy(&to[i], &seconds, sizeof seconds);
         }
+    } else if (operation == MR_CLAMPED_TIME) {
+        for (size_t i = 0; i < rows; i++)
+            if (!mr_is_null(out, i) && !parse_clamped_time(out->type, a->strings[i], format[0], (int64_t *)&to[i]))
+                mr_nulls_add(out, i, rows);
     } else if (mr_type_is_text(a->type)) {
         for (size_t i = 0; i < rows; i++)
             if (!mr_is_null(out, i) &&

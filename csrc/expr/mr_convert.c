@@ -140,6 +140,49 @@ static mr_status to_text(mr_string *out, const mr_column *a, size_t row, mr_aren
     return MR_OK;
 }
 
+/* Returns whether text has the shape of 2026-01-31, so that it sorts correctly as it is. */
+static int is_padded_date(mr_string text)
+{
+    if (text.size != 10)
+        return 0;
+    int fits = 1;
+    for (size_t i = 0; i < 10; i++)
+        fits &= i == 4 || i == 7 ? text.at[i] == '-' : (unsigned)(text.at[i] - '0') < 10;
+    return fits;
+}
+
+/* Writes a time in any common format in ISO 8601, without the time of day at midnight. Other text is unchanged. */
+static mr_status sort_text_of_time(mr_string *out, mr_string text, mr_arena *arena)
+{
+    int64_t us;
+    *out = text;
+    if (is_padded_date(text) || mr_value_parse(MR_TYPE_TIMESTAMP, text, &us) != MR_OK)
+        return MR_OK;
+    uint8_t *to = reserve(arena, MR_TIMESTAMP_CHARS);
+    if (!to)
+        return MR_NEED_ROOM;
+    *out = (mr_string){to, us % MR_DAY_US ? mr_timestamp_format(us, to) : mr_date_format(us / MR_DAY_US, to)};
+    arena->used += out->size;
+    return MR_OK;
+}
+
+/* Writes a float as 16 hexadecimal digits that sort as the floats do, with NaN last. */
+static mr_status sort_text_of_float(mr_string *out, double value, mr_arena *arena)
+{
+    enum { DIGITS = 16 };
+    uint8_t *to = reserve(arena, DIGITS);
+    if (!to)
+        return MR_NEED_ROOM;
+    uint64_t bits;
+    memcpy(&bits, &value, sizeof bits);
+    bits = isnan(value) ? UINT64_MAX : value < 0 ? ~bits : bits | UINT64_C(1) << 63;
+    for (int i = DIGITS; i-- > 0; bits >>= 4)
+        to[i] = (uint8_t)"0123456789abcdef"[bits & 15];
+    *out = (mr_string){to, DIGITS};
+    arena->used += DIGITS;
+    return MR_OK;
+}
+
 /* Runs a conversion with a string result on all non-null rows. */
 static mr_status convert_text(mr_conversion operation, mr_column *out, const mr_column *a, const mr_column *b,
                               const mr_column *c, size_t rows, mr_arena *arena)
@@ -165,6 +208,10 @@ static mr_status convert_text(mr_conversion operation, mr_column *out, const mr_
                 *result = cast_bytes(out, a->strings[i], i, rows);
             else
                 status = to_text(result, a, i, arena);
+            break;
+        case MR_SORT_TEXT:
+            status = a->type == MR_TYPE_FLOAT ? sort_text_of_float(result, float_at(a, i), arena)
+                                              : sort_text_of_time(result, a->strings[i], arena);
             break;
         default:
             status = change_case(result, a->strings[i], operation == MR_UPPER, arena);

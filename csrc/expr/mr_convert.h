@@ -17,9 +17,10 @@ typedef enum {
     MR_UPPER = 67,
     MR_REPLACE = 68,    /* replaces each b in a with c */
     MR_TO_TEXT = 69,    /* formats as in CSV; also casts between text and binary, with null for invalid UTF-8 */
-    MR_TO_INT = 70,     /* truncates; NaN and text that is not an int give null */
-    MR_READ_FLOAT = 71, /* parses a float; invalid text gives null */
-    MR_ROUND = 72,      /* rounds a to b decimal places (mr_round.h) */
+    MR_SORT_TEXT = 70,  /* text whose bytes sort like a float, or like the time in a text; other text is unchanged */
+    MR_TO_INT = 71,     /* truncates; NaN and text that is not an int give null */
+    MR_READ_FLOAT = 72, /* parses a float; invalid text gives null */
+    MR_ROUND = 73,      /* rounds a to b decimal places (mr_round.h) */
     MR_CONVERT_END
 } mr_conversion;
 

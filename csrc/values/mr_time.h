@@ -77,6 +77,10 @@ mr_status mr_time_parse(const uint8_t *text, size_t len, const char *format, mr_
  * or 0 to accept only unambiguous dates. */
 mr_status mr_time_parse_common(const uint8_t *text, size_t len, char first, mr_time_kind kind, int64_t *value);
 
+/* Parses a time like mr_time_parse_common(), but clamps it to the years 1 to 9999. `infinity` and `-infinity`, and
+ * times that an offset moves out of these years, give the last and the first value of the type. */
+mr_status mr_time_parse_clamped(const uint8_t *text, size_t len, char first, mr_time_kind kind, int64_t *value);
+
 /* These write ISO 8601 text, and return its length. A timestamp has six fractional digits unless the fraction is 0. */
 #define MR_TIMESTAMP_CHARS 48
 size_t mr_date_format(int64_t days, uint8_t *out);

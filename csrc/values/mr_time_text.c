@@ -510,6 +510,31 @@ mr_status mr_time_parse_common(const uint8_t *text, size_t len, char first, mr_t
     return in.at == in.end ? resolve_time(&time, kind != MR_TIME_TIMESTAMP, value) : MR_CORRUPT;
 }
 
+/* Returns 1 for `infinity`, -1 for `-infinity`, and 0 for other text. Case does not matter. */
+static int sign_of_infinity(mr_string text)
+{
+    static const char word[] = "infinity";
+    size_t start = text.size && (*text.at == '-' || *text.at == '+');
+    if (text.size - start != sizeof word - 1)
+        return 0;
+    for (size_t i = start; i < text.size; i++)
+        if ((text.at[i] | 0x20) != word[i - start])
+            return 0;
+    return *text.at == '-' ? -1 : 1;
+}
+
+mr_status mr_time_parse_clamped(const uint8_t *text, size_t len, char first, mr_time_kind kind, int64_t *value)
+{
+    *value = 0;
+    if (mr_time_parse_common(text, len, first, kind, value) == MR_OK)
+        return MR_OK;
+    /* After a failure, only resolve_time() has set the value: to a time that is out of range. */
+    int64_t side = *value ? *value : sign_of_infinity(mr_trimmed((mr_string){text, len}));
+    int64_t unit = kind == MR_TIME_TIMESTAMP ? MR_DAY_US : 1;
+    *value = side < 0 ? MR_DATE_MIN * unit : (MR_DATE_MAX + 1) * unit - 1;
+    return side ? MR_OK : MR_CORRUPT;
+}
+
 /* ---- strptime -------------------------------------------------------------------------------- */
 
 /* The fields that a strptime format can set in addition to `parts`. A date field is -1 if the format lacks it. */

@@ -2113,7 +2113,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.dataflow.methods.column_checks import check_keys_of
         from mrcore.dataflow.methods.null_safe_join import null_safe_join
         from mrcore.plan import joins
-        from mrcore.plan.coercion import fit_join_keys
+        from mrcore.plan.coercion import fit_join_keys, fit_time_keys
 
         if isinstance(on, FunctionType | BuiltinFunctionType | itemgetter):
             raise UsageError("join() takes columns or pairs: for key functions, write key_by(f).join(other.key_by(g))")
@@ -2174,6 +2174,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         # Coerce the keys to matching types, build the plan node, and check its columns.
         sides = fit_join_keys([rows._with_fields(names).plan for rows, names in zip(inputs, keys, strict=True)], keys)
         how = "outer" if how == "full" else how
+        named_keys = keys[0]
+        sides, left_keys = fit_time_keys(sides, keys, how)
+        keys = [left_keys, keys[1]]
         joined = nodes.Join(sides[0], sides[1], keys[0], keys[1], how, suffix, maintain_order=ordered_side)
         if refresh is not None:
             from mrcore.windowing.times import parse_duration
@@ -2198,7 +2201,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             from mrcore.dataflow.methods.keyed_methods import interval_join
 
             plan = interval_join(joined, before, after, name, keeps_keys=keeps_keys)
-        return Dataset[Any](plan)._without_fields(inputs[0], () if how in ("right", "outer") else keys[0])
+        result = Dataset[Any](plan)._without_fields(inputs[0], () if how in ("right", "outer") else named_keys)
+        temporary_keys = [key for key in left_keys if key not in named_keys]
+        return result.drop(temporary_keys) if temporary_keys else result
 
     @propagates_deferral
     def join_asof(

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from mrcore.engine.analytic.steps import Over, WindowFunction
 from mrcore.formats.row_form import Column
 from mrcore.kernels.values.cell_types import logical_type
+from mrcore.plan import text_types
 from mrcore.plan.narrow_floats import float_width
 from mrcore.plan.schemas import PLAIN, Field, Schema, computed_field
 
@@ -43,9 +44,10 @@ def _result_field(function: WindowFunction, rows: Schema) -> Field:
     non_numbers = source.markers if source.type == "string" and not source.numbers else ()  # quoted in error messages
     column = Column(function.name, source.type, markers=non_numbers)
     keeps_width = not function.function.endswith("sum") and float_width(argument.lineage)
-    if source.type == "string" or keeps_width:  # keep the lineage, which gives the text format or the float width
-        return Field(column, argument.logical, argument.lineage.as_computed())
-    return computed_field(column, argument.logical)
+    logical = argument.logical.with_text(text_types.derived(argument.logical.text))
+    if source.type == "string" or keeps_width:  # keep the lineage, which gives ordered categories or the float width
+        return Field(column, logical, argument.lineage.as_computed())
+    return computed_field(column, logical)
 
 
 # ---- projections

@@ -16,15 +16,26 @@ notes are printed at the call that causes them. Each kind of conversion has its 
 
 from __future__ import annotations
 
-from mrcore.engine.expr.expressions import IS_IN, SAME_WIDTH, Col, columns_in, compact
+import contextlib
+import functools
+
+from mrcore.engine.expr.expressions import IS_IN, SAME_WIDTH, TIMES, Call, Col, Lit, columns_in, compact
 from mrcore.errors import UsageError
 from mrcore.plan.lists import fit_lists
-from mrcore.plan.logical_types import apply, evaluate, value_of
+from mrcore.plan.logical_types import apply, evaluate, literal_in, value_of
 from mrcore.plan.narrow_floats import fit_comparison
 from mrcore.plan.nodes import Select
 from mrcore.plan.properties import schema_of
-from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
-from mrcore.plan.text_numbers import check_order, fit_columns, fit_numbers, note_float_keys
+from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA, unused_name
+from mrcore.plan.text_numbers import (
+    check_order,
+    column_value,
+    extreme_of_codes,
+    fit_columns,
+    fit_numbers,
+    note_float_keys,
+    remedy_for_parsed,
+)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -33,6 +44,7 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
     from mrcore.plan.logical_types import Value
     from mrcore.plan.nodes import Node
+    from mrcore.plan.schemas import Field
 
 _ORDERING_OPERATIONS = ("less", "math.least", "math.greatest", "math.clip", "list.min", "list.max", "list.sort")
 
@@ -75,12 +87,44 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
     expression = fit_lists(rows, expression)
     schema = schema_of(rows) or NO_COLUMNS
     expression = compact(evaluate(schema, expression, fit_call).expression)
-    text_columns = {name for name in columns_in(expression) if name in schema and schema[name].type == "string"}
-    if text_columns and not isinstance(expression, Col):
+    fields = [schema.field(name) for name in columns_in(expression) if name in schema]
+    if isinstance(expression, Col) or not any(map(_may_need_parsing, fields)):
+        return expression
+    try:
+        return compact(evaluate(schema, expression, functools.partial(_fit_text, rows, True)).expression)
+    except UsageError as error:
+        # The result of when() or coalesce() stays text if the rest of the expression needs that.
+        with contextlib.suppress(UsageError):
+            if (value := evaluate(schema, expression, functools.partial(_fit_text, rows, False))).type:
+                return compact(value.expression)
+        raise error from None
+
+
+def _may_need_parsing(field: Field) -> bool:
+    """Whether a column's type was inferred in a way that leaves open how expressions must read it."""
+    column = field.column
+    return field.logical.text is not None or bool(column.numbers or column.markers) or column.unseen or column.is_empty
+
+
+def _fit_text(rows: Node, parses_choices: bool, operation: str, *arguments: Value) -> Value:
+    """Returns one call, with the numbers, times and booleans in its text arguments parsed as it requires."""
+    if any(argument.type == "string" and not isinstance(argument.expression, Lit) for argument in arguments):
         from mrcore.plan.text_times import fit_times
 
-        expression = fit_times(rows, expression, text_columns)
-    return fit_numbers(rows, expression)
+        if (value := extreme_of_codes(rows, operation, arguments) or fit_times(rows, operation, arguments)) is not None:
+            return value
+    value = fit_numbers(rows, operation, arguments, parses_choices=parses_choices)
+    assert isinstance(value.expression, Call)
+    is_unparsed = value.expression.arguments[0] is arguments[0].expression
+    if operation in _ORDERING_OPERATIONS and is_unparsed and arguments[0].logical.text is not None:
+        from mrcore.plan.text_notes import note_list_order, note_times_of_day
+
+        if operation.startswith("list."):
+            note_list_order(rows, arguments[0])
+        else:
+            literals = [literal for literal in map(literal_in, arguments) if isinstance(literal, str)]
+            note_times_of_day(rows, arguments, literals)
+    return value
 
 
 def fit_join_keys(sides: Sequence[Node], keys: Sequence[Sequence[str]]) -> list[Node]:
@@ -105,8 +149,44 @@ def fit_join_keys(sides: Sequence[Node], keys: Sequence[Sequence[str]]) -> list[
         other_columns = {
             name: other_schema[other] for name, other in zip(names, other_keys, strict=True) if other in other_schema
         }
-        coerced_sides.append(fit_columns(rows, other_columns))
+        coerced_sides.append(fit_columns(rows, other_columns, is_join=True))
+    for pair in pairs:
+        values = [column_value(rows, name) for rows, name in zip(coerced_sides, pair, strict=True)]
+        texts = [value for value in values if value.type == "string"]
+        if len(texts) == 1 and (remedy := "".join(map(remedy_for_parsed, values))):
+            raise UsageError(f"join keys differ in type: of {pair[0]!r} and {pair[1]!r}, only one is text: {remedy}")
     return coerced_sides
+
+
+def fit_time_keys(sides: Sequence[Node], keys: Sequence[Sequence[str]], how: str) -> tuple[list[Node], tuple[str, ...]]:
+    """Parses the text keys of a join that meet dates or timestamps, and prints notes on text that meets text.
+
+    Returns the inputs and the left keys. A left key is parsed into a temporary column, so that the result keeps its
+    text, unless that key also receives the keys of unmatched right rows.
+    """
+    parsed_keys: list[dict[str, Expression]] = [{}, {}]
+    left_keys = list(keys[0])
+    for position, pair in enumerate(zip(*keys, strict=True)):
+        values = [column_value(rows, name) for rows, name in zip(sides, pair, strict=True)]
+        if all(value.type == "string" and value.logical.text for value in values):
+            from mrcore.plan.text_notes import note_key_spellings
+
+            note_key_spellings(sides[0], values)
+        for side in [side for side in (0, 1) if values[side].type == "string" and values[1 - side].type in TIMES]:
+            from mrcore.plan.text_times import as_type_of
+
+            if (times := as_type_of(sides[side], values[side], values[1 - side])) is None:
+                continue
+            name = pair[side]
+            if side == 0 and how not in ("right", "outer"):
+                taken = {*left_keys, *(schema_of(sides[0]) or ()), *(schema_of(sides[1]) or ())}
+                name = left_keys[position] = unused_name(f"{name} as time", taken)
+            parsed_keys[side][name] = times.expression
+    fitted = [
+        Select(rows, tuple(columns.items()), keeps=True) if columns else rows
+        for rows, columns in zip(sides, parsed_keys, strict=True)
+    ]
+    return fitted, tuple(left_keys)
 
 
 def fit_units(branches: Sequence[Node]) -> list[Node]:

@@ -10,18 +10,17 @@ import contextlib
 from typing import Any
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.engine.expr.expression_types import CONCAT, type_of_leaf, typed_call
+from mrcore.engine.expr.expression_types import type_of_leaf, typed_call
 from mrcore.engine.expr.expressions import ANNOTATE, TIMES, Call, Col, Lit, fold
 from mrcore.errors import UsageError
 from mrcore.formats.row_form import PLAIN_TYPES, Column
-from mrcore.kernels.values.value import read_time
+from mrcore.plan import text_types
 from mrcore.plan.narrow_floats import narrow_lineage
 from mrcore.plan.schemas import (
     DAYS,
     ELEMENTS,
     PLAIN,
     SECONDS,
-    SORT_KEY_END,
     TIMEDELTA,
     Lineage,
     LogicalType,
@@ -98,7 +97,8 @@ def apply(operation: str, *operands: Value | bool | float | str) -> Value:
         return value
     # These types have no unit or zone: for example, a date plus some days is not a duration.
     logical = PLAIN if kind in ("date", "bool", "string") else _logical_type_of(operation, arguments)
-    return Value(call, kind, logical, _lineage_of(operation, kind, logical, arguments))
+    lineage = _lineage_of(operation, kind, logical, arguments)
+    return Value(call, kind, logical.with_text(text_types.of_call(operation, arguments)), lineage)
 
 
 def part_of(
@@ -110,9 +110,10 @@ def part_of(
     """
     for key in path:
         lineage = lineage.part(key)
+        logical = logical.with_text(text_types.derived(logical.text, -1) if key is ELEMENTS else None)
     # Only these can contain a duration or a time zone.
     has_arrow_type = lineage.first.column.arrow.startswith(("ipc:", "duration"))
-    if logical == PLAIN and kind in ("json", "timestamp") and has_arrow_type:
+    if logical.is_plain and kind in ("json", "timestamp") and has_arrow_type:
         from mrcore.formats.arrow.arrow_types import name_of
         from mrcore.plan.nested_types import arrow_type_of
 
@@ -129,8 +130,8 @@ def _keeps_arrow_type(kind: str, logical: LogicalType, lineage: Lineage) -> bool
 
 def annotated(expression: Expression, logical: LogicalType) -> Expression:
     """Returns the expression annotated with a logical type that :func:`apply` could not derive on its own."""
-    attributes: Iterable[Any] = logical[:-1]  # without is_mixed, which the stored steps of streams lack
-    return expression if logical == PLAIN else Call(ANNOTATE, (expression, *map(Lit, attributes)))
+    attributes: Iterable[Any] = logical[:-2]  # without is_mixed and text, which the stored steps of streams lack
+    return expression if logical.is_plain else Call(ANNOTATE, (expression, *map(Lit, attributes)))
 
 
 def literal_in(value: Value) -> bool | int | float | str | None:
@@ -156,7 +157,7 @@ def common_logical_type(logical_types: Iterable[LogicalType]) -> LogicalType:
     Plain values adopt the other type, as in ``days.fill_null(0)``. So do rescaled values: ``days * 86400 + seconds`` is
     in seconds.
     """
-    non_plain = [logical for logical in logical_types if logical != PLAIN]
+    non_plain = [logical for logical in logical_types if not logical.is_plain]
     if len({logical.zone for logical in non_plain} - {""}) > 1:  # the zones differ: use UTC, with a note
         return next(logical for logical in non_plain if logical.zone)._replace(is_zone_ignored=True)
     common = min(non_plain, key=lambda logical: logical.is_rescaled, default=PLAIN)
@@ -174,7 +175,7 @@ def _of_literal(literal: Lit) -> Value:
     kind = type_of_leaf(literal, {})
     if kind == "float" and literal.value is None:  # as in a diagonal concat; compatible with floats of any width
         return Value(literal, kind, PLAIN, Lineage(Origin(Column("", kind, is_empty=True)), is_computed=True))
-    return Value(literal, kind, PLAIN, computed_lineage(kind))
+    return Value(literal, kind, PLAIN.with_text(text_types.of_literal(literal)), computed_lineage(kind))
 
 
 def _value_of_list_call(call: Call, kind: str, arguments: Sequence[Value]) -> Value | None:
@@ -182,6 +183,8 @@ def _value_of_list_call(call: Call, kind: str, arguments: Sequence[Value]) -> Va
     from mrcore.engine.expr.list_operations import GIVE_ELEMENT, GIVE_FIELD, KEEP_ELEMENTS, type_of_elements
 
     lists = arguments[0]
+    if call.operation == "list.with_nulls":
+        return Value(call, kind, lists.logical.with_text(text_types.of_call(call.operation, arguments)), lists.lineage)
     if call.operation in (*KEEP_ELEMENTS, "list.if_present"):
         return Value(call, kind, lists.logical, lists.lineage)
     if call.operation in GIVE_ELEMENT:
@@ -194,7 +197,7 @@ def _value_of_list_call(call: Call, kind: str, arguments: Sequence[Value]) -> Va
         keeps_type = call.operation == "list.struct_field" and kind == "json"
         return Value(call, kind, logical, lists.lineage.part(key) if keeps_type else lineage)
     if elements := type_of_elements(call):
-        return Value(call, kind, lists.logical, computed_lineage(elements).collected())
+        return Value(call, kind, lists.logical.with_text(None), computed_lineage(elements).collected())
     return None
 
 
@@ -252,19 +255,10 @@ def _lineage_of(operation: str, kind: str, logical: LogicalType, arguments: Sequ
     """Returns the lineage of a call whose result has the physical type ``kind`` and the given logical type."""
     if logical.unit == TIMEDELTA:
         return TIMEDELTA_LINEAGE
-    is_original_text = operation == "split_part" and literal_in(arguments[1]) == SORT_KEY_END
-    if operation == "strip" or is_original_text:  # the strings keep their format
-        return arguments[0].lineage.as_computed()
-    if operation == CONCAT and _is_sort_key(arguments[0].expression):
-        return arguments[1].lineage.as_computed()
     if kind == "float" and (narrow := narrow_lineage(operation, arguments)) is not None:
         return narrow
     if operation == "choose" and "ordered" in arguments[1].lineage.first.stored_kinds:  # as in fill_null()
         return arguments[1].lineage.as_computed()
-    if operation == "choose" and kind == "string":
-        return _lineage_of_choice(arguments[1:])
-    if operation in ("math.least", "math.greatest") and kind == "string":
-        return _lineage_of_choice(arguments)
     if operation == "math.float32":
         return Lineage(Origin(Column("", "float", arrow="float")))
     if operation == "math.narrow":
@@ -272,29 +266,3 @@ def _lineage_of(operation: str, kind: str, logical: LogicalType, arguments: Sequ
         bits = 1 << ((maximum - minimum).bit_length() - 1).bit_length()  # rounds the 63 bits of uint64 up
         return Lineage(Origin(Column("", "int", arrow=f"int{bits}" if minimum else f"uint{bits}")))
     return computed_lineage(kind or "json")
-
-
-def _is_sort_key(value: Expression) -> bool:
-    """Whether an expression is the sort key that :func:`mrcore.plan.text_times.sortable_text` prepends to a string."""
-    return isinstance(value, Call) and value.operation == CONCAT and value.arguments[1] == Lit(SORT_KEY_END)
-
-
-def _lineage_of_choice(branches: Sequence[Value]) -> Lineage:
-    """Returns the lineage of a string that is chosen from several branches.
-
-    Strings read from files keep their lineage, and hence their format, if the other branches are only null or time
-    literals, as in ``fill_null``.
-    """
-    lineages = [branch.lineage for branch in branches if not _is_null_or_time_literal(branch.expression)]
-    if not lineages or any(lineage.first.source is None for lineage in lineages):
-        return computed_lineage("string")
-    return Lineage(lineages[0].first, tuple(lineages), is_computed=True)
-
-
-def _is_null_or_time_literal(value: Expression) -> bool:
-    """Whether an expression, ignoring a sort key prefix, is a literal that is null or parses as a time."""
-    if isinstance(value, Call) and value.operation == CONCAT and _is_sort_key(value.arguments[0]):
-        value = value.arguments[1]
-    if not isinstance(value, Lit):
-        return False
-    return value.value is None or read_time("day", str(value.value).encode(errors="replace"), b"") is not None

@@ -21,7 +21,6 @@ from mrcore.plan.json_keys import without_extra_keys
 from mrcore.plan.narrow_floats import float_width
 from mrcore.plan.nested_types import arrow_type_of
 from mrcore.plan.nodes import RowBatches, Table
-from mrcore.plan.schemas import PLAIN
 from mrcore.plan.text_numbers import note_once
 from mrcore.storage.inputs.mapped import open_input
 
@@ -70,7 +69,7 @@ def map_row_batches(
     unchanged_columns = [
         _unchanged_column(name, field)
         for name, field in fields.items()
-        if field.column.type == "json" or field.logical != PLAIN or float_width(field.lineage)
+        if field.column.type == "json" or not field.logical.is_plain or float_width(field.lineage)
     ]
     # Directly after a scan, the UDF step itself reports extra JSON keys.
     if rows.is_bounded and not isinstance(rows, Table):

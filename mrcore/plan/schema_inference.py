@@ -16,7 +16,7 @@ from mrcore.engine.operators import row_spec
 from mrcore.engine.operators.row_spec import Grouping, columns_after, projected_columns
 from mrcore.formats.row_form import Column
 from mrcore.kernels.values.cell_types import logical_type
-from mrcore.plan import nodes
+from mrcore.plan import nodes, text_types
 from mrcore.plan.logical_types import (
     TIMEDELTA_LINEAGE,
     common_logical_type,
@@ -123,7 +123,8 @@ def _of_table(table: nodes.Table) -> Schema:
 
 def _read_field(column: Column, source: nodes.Table | None = None) -> Field:
     """Returns the field for a column that originates in ``source``, or in a user function if that is None."""
-    return Field(column, logical_type_of_column(column), Lineage(Origin(column, source)))
+    logical = logical_type_of_column(column).with_text(text_types.of_column(column, source))
+    return Field(column, logical, Lineage(Origin(column, source)))
 
 
 def _of_batch_function(node: nodes.RowBatches, input_schema: Schema) -> Schema:
@@ -136,7 +137,7 @@ def _of_batch_function(node: nodes.RowBatches, input_schema: Schema) -> Schema:
             lineage = (
                 old.lineage if new.column.type == "json" else Lineage(Origin(with_width_of(old.lineage, new.column)))
             )
-            fields[unchanged.name] = Field(new.column, old.logical, lineage)
+            fields[unchanged.name] = Field(new.column, old.logical.with_text(None), lineage)
     return Schema(
         fields.values(), [_nested_field(column, fields[column.path[0]], column.path[1:]) for column in node.inner]
     )
@@ -164,7 +165,7 @@ def _of_row_maker(node: nodes.Apply, input_schema: Schema) -> Schema | None:
         if value.type != column.type:
             return computed_field(column)
         if isinstance(maker, Named) and column.type != "json":  # the declared type overrides the type in the files
-            return computed_field(column, value.logical)
+            return computed_field(column, value.logical.with_text(None))
         # Lists that Python code built or checked are written to Parquet and Arrow as JSON text.
         is_text = column.type == "json" and (isinstance(maker, Named) or isinstance(expression, Call))
         is_text = is_text and value.logical.unit != TIMEDELTA
@@ -239,14 +240,15 @@ def _aggregated_field(input_schema: Schema, aggregate: RowAggregate, column: Col
     if result_kind == "list":
         element_column = with_width_of(input_field.lineage, Column("", input_field.column.type))
         elements = Lineage(Origin(element_column)) if input_field.lineage.is_computed else input_field.lineage
-        return Field(column, PLAIN if is_timedelta else input_field.logical, elements.collected())
+        logical = input_field.logical.with_text(text_types.derived(input_field.logical.text, 1))
+        return Field(column, PLAIN if is_timedelta else logical, elements.collected())
     if is_timedelta:  # the mean of timedeltas is a timedelta, not a float
         return Field(replace(column, type="json"), input_field.logical, TIMEDELTA_LINEAGE)
     # The result is often an input value, so keep its float width.
     if aggregate.function.startswith(("median", "quantile")) and float_width(input_field.lineage):
         return Field(column, input_field.logical, input_field.lineage.as_computed())
     is_squared = aggregate.function == "var" and bool(input_field.logical.unit)
-    return computed_field(column, power_of(input_field.logical) if is_squared else input_field.logical)
+    return computed_field(column, power_of(input_field.logical) if is_squared else input_field.logical.with_text(None))
 
 
 def _of_explode(node: nodes.Explode, input_schema: Schema) -> Schema:
@@ -345,6 +347,7 @@ def _merged_field(column: Column, fields: Sequence[Field]) -> Field:
     lineages = [field.lineage for field in fields if field.lineage is not _NO_VALUES] or [_NO_VALUES]
     if logical.unit == TIMEDELTA:  # other values can only be nulls
         lineages = [field.lineage for field in fields if field.logical == logical]
+    logical = logical.with_text(text_types.of_union([field.logical.text for field in fields]))
     if len(lineages) == 1:
         return Field(column, logical, lineages[0])
     is_computed = any(lineage.is_computed for lineage in lineages)

@@ -3,9 +3,10 @@
 A :class:`~mrcore.formats.row_form.Column` holds the information that a task needs, chiefly the physical type. The
 planner tracks two more properties:
 
-* The **logical type** gives the meaning of the values: that an int counts days, or that a timestamp has a time zone.
+* The **logical type** gives the meaning of the values: that an int counts days, that a timestamp has a time zone,
+  or that text holds numbers or times.
 * The **lineage** records where the values were read. It lets the planner inspect the input when a step needs more than
-  types, such as the format of a text column, and it gives output columns the exact types of their input.
+  types, such as the fields of an object, and it gives output columns the exact types of their input.
 
 :mod:`mrcore.plan.schema_inference` derives both from a node's inputs, so nothing has to walk back through a plan.
 Neither is part of a node's digest, a pickled plan or a task spec.
@@ -29,14 +30,13 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
     from mrcore.plan.nodes import Items, Table
+    from mrcore.plan.text_types import TextType
 
 CHANGES_MAX = 64  # a derived schema shares its parent's dict of fields until more than this many columns differ
 DAYS = "days"
 SECONDS = "seconds"
 TIMEDELTA = "timedelta"
 ELEMENTS = None  # in the path of an origin: the elements of a list
-SORT_KEY_END = "\x1f\x1e"
-"""Separates a sort key from the original time string after it, whose lineage is kept. Ordinary text never has it."""
 
 
 class LogicalType(NamedTuple):
@@ -51,6 +51,7 @@ class LogicalType(NamedTuple):
         scale: the product of the constants that days were multiplied by, or seconds divided by; 0 for powers.
         is_mixed: days and seconds were combined in a third unit, as in ``days * 24 + seconds / 3600``. Only notes use
             it.
+        text: for text that may hold numbers or times; see :mod:`mrcore.plan.text_types`.
     """
 
     unit: str = ""
@@ -59,6 +60,16 @@ class LogicalType(NamedTuple):
     is_zone_ignored: bool = False
     scale: float = 1.0
     is_mixed: bool = False
+    text: TextType | None = None
+
+    def with_text(self, text: TextType | None) -> LogicalType:
+        """Returns this type with the given type of its text."""
+        return self if text is self.text else self._replace(text=text)
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether the values have no unit and no time zone."""
+        return self[:-1] == PLAIN[:-1]
 
 
 PLAIN = LogicalType()

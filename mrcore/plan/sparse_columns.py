@@ -15,57 +15,42 @@ from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.row_form import NUMBERS, Csv
 from mrcore.kernels.formats.csv import is_missing
-from mrcore.plan.nodes import Table, cached_in_nodes
+from mrcore.plan.nodes import cached_in_nodes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Sequence
 
     from mrcore.formats.row_form import Column
-    from mrcore.plan.nodes import Node
-    from mrcore.plan.schemas import Schema
+    from mrcore.plan.nodes import Node, Table
 
 SEARCH_BYTES = 256 << 20  # the read-ahead limit over all files; one process reads this much in about a second
 
 
-def with_later_numbers(schema: Schema, names: Iterable[str]) -> dict[str, Column]:
-    """Returns the named columns that are empty in the sample but have numbers later, marked as numeric text."""
-    names_by_table: dict[Table, dict[str, str]] = {}  # maps each schema name to the name in the files
-    for name in names:
-        if name not in schema or schema[name].type != "string":
-            continue
-        lineage = schema.field(name).lineage
-        column, table, *_ = lineage.first
-        if _is_sparse(column) and not (lineage.merged or lineage.is_computed) and isinstance(table, Table):
-            names_by_table.setdefault(table, {})[name] = column.name
-    numeric = {}
-    for table, names_in_files in names_by_table.items():
+def with_later_values(sources: Sequence[tuple[Table | None, Column]]) -> list[Column]:
+    """Returns the source columns, with each sparse one inferred again from the rows beyond the sample."""
+    later_columns = {}
+    for table, names in _names_by_table([source for source in sources if is_sparse(source[1])]).items():
         cache = _inferred_so_far(table)
-        if new_names := [name for name in dict.fromkeys(names_in_files.values()) if name not in cache]:
+        if new_names := [name for name in names if name not in cache]:
             cache |= dict.fromkeys(new_names) | _infer(table, new_names)
-        for name, name_in_files in names_in_files.items():
-            if (numeric_column := cache[name_in_files]) is not None:
-                numeric[name] = replace(numeric_column, name=name)
-    return numeric
+        later_columns[table] = cache
+    return [(table and is_sparse(column) and later_columns[table][column.name]) or column for table, column in sources]
 
 
-def output_types_of_all_rows(schema: Schema, names: Iterable[str]) -> dict[str, str]:
-    """Returns the ``output_type`` of each named numeric text column, inferred from all rows instead of the sample.
+def with_all_values(sources: Sequence[tuple[Table | None, Column]]) -> list[Column]:
+    """Returns the source columns inferred from all rows instead of the sample, if their files can be read ahead."""
+    inferred = {table: _infer(table, names, reads_all=True) for table, names in _names_by_table(sources).items()}
+    return [(table and not column.in_path and inferred[table].get(column.name)) or column for table, column in sources]
 
-    The type is "" if the column also holds other text. Columns whose files cannot be read ahead are omitted.
-    """
-    names_by_table: dict[Table, dict[str, str]] = {}  # maps each schema name to the name in the files
-    for name in names:
-        lineage = schema.field(name).lineage
-        column, table, *_ = lineage.first
-        if isinstance(table, Table) and _can_read_ahead(table) and not (lineage.merged or column.in_path):
-            names_by_table.setdefault(table, {})[name] = column.name
-    output_types = {}
-    for table, names_in_files in names_by_table.items():
-        columns = _infer(table, list(dict.fromkeys(names_in_files.values())), reads_all=True)
-        for name, name_in_files in names_in_files.items():
-            output_types[name] = columns[name_in_files].output_type if name_in_files in columns else ""
-    return output_types
+
+def _names_by_table(sources: Sequence[tuple[Table | None, Column]]) -> dict[Table, list[str]]:
+    """Groups the names of the columns in files by table, so that each table is read once."""
+    names: dict[Table, dict[str, None]] = {}
+    for table, column in sources:
+        if table is not None and not column.in_path:
+            names.setdefault(table, {})[column.name] = None
+    return {table: list(table_names) for table, table_names in names.items()}
 
 
 def _can_read_ahead(table: Table) -> bool:
@@ -76,20 +61,20 @@ def _can_read_ahead(table: Table) -> bool:
     return options_of(table.paths).is_sampled
 
 
-def _is_sparse(column: Column) -> bool:
+def is_sparse(column: Column) -> bool:
     """Whether a column's type was inferred from a sample with only empty fields or missing-value markers."""
     has_only_markers = not column.numbers and bool(column.markers) and is_missing(column.markers[0].encode())
-    return column.guessed and not column.in_path and (column.unseen or has_only_markers)
+    return column.type == "string" and column.guessed and not column.in_path and (column.unseen or has_only_markers)
 
 
 @cached_in_nodes(lambda node: ())
 def _inferred_so_far(table: Node) -> dict[str, Column | None]:
-    """Returns the table's mutable cache of :func:`_infer` results, in which None marks a non-numeric column."""
+    """Returns the table's mutable cache of :func:`_infer` results, in which None marks a column that was not read."""
     return {}
 
 
 def _infer(table: Table, names: Sequence[str], *, reads_all: bool = False) -> dict[str, Column]:
-    """Reads beyond the sample and returns the named columns that contain numbers.
+    """Reads beyond the sample and returns the named columns as inferred from those rows.
 
     Reading stops after ``SEARCH_BYTES``, or once every column has had a value. With ``reads_all``, it stops early only
     once every column has had a non-numeric value.
@@ -120,7 +105,7 @@ def _infer(table: Table, names: Sequence[str], *, reads_all: bool = False) -> di
                     bytes_left = 0
                 if bytes_left <= 0:
                     break
-    return {column.name: _as_text(column, form) for column in sample.columns() if sample.has_numbers(column.name)}
+    return {column.name: _as_text(column, form) for column in sample.columns()}
 
 
 def _as_text(column: Column, form: Csv) -> Column:

@@ -1,4 +1,4 @@
-"""Coerces numeric text columns to numbers where a step needs numbers, and empty columns to any type.
+"""Decides how numeric text is compared, sorted, aggregated and joined, and coerces empty columns to any type.
 
 A column of numbers with missing-value markers, such as ``9, NA, 100``, is read as text (*numeric text*), so copies,
 string operations and user functions see exactly what the file contains. Aggregates, sorts, arithmetic, null tests and
@@ -10,37 +10,24 @@ from __future__ import annotations
 
 import re
 
-import msgspec
+from msgspec.structs import replace
 
 from mrcore.base.notes import note
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expression_types import CONCAT, converted, scale_of, type_of_leaf, typed_call
-from mrcore.engine.expr.expressions import (
-    IS_IN,
-    OPERATIONS,
-    PARSES,
-    Call,
-    Col,
-    Lit,
-    columns_in,
-    compact,
-    fold,
-    literals_of,
-    set_of,
-)
+from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, PARSES, Call, Col, Lit, compact, literals_of, set_of
 from mrcore.engine.expr.json_values import key_of
-from mrcore.engine.operators.row_spec import TypesOf
-from mrcore.errors import UsageError
-from mrcore.formats.discovery.paths import options_of
-from mrcore.formats.row_form import NUMBERS, JsonLines
+from mrcore.errors import UsageError, type_error
+from mrcore.formats.row_form import NUMBERS
 from mrcore.kernels.formats.csv import is_missing
 from mrcore.kernels.values.value import DECIMALS
-from mrcore.plan.logical_types import value_of
-from mrcore.plan.nodes import Select, Table, cached_in_nodes, first_source
+from mrcore.plan.logical_types import apply, value_of
+from mrcore.plan.nodes import Select, cached_in_nodes, first_source
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import ELEMENTS, NO_COLUMNS, TIMEDELTA
-from mrcore.plan.sparse_columns import with_later_numbers
+from mrcore.plan.sparse_columns import is_sparse, with_all_values, with_later_values
+from mrcore.plan.text_types import SORT_KEY_END, derived
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -51,59 +38,156 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
     from mrcore.plan.logical_types import Value
     from mrcore.plan.nodes import GroupBy, Node
-    from mrcore.plan.schemas import Schema
+    from mrcore.plan.text_types import TextType
 
 PARSED = f"{HIDDEN}parsed "
 """The name prefix of the parsed columns that aggregates read instead of text. Printed plans show the text column."""
+NULL = value_of(NO_COLUMNS, Lit(None))
 _SORTABLE = f"{PARSED}sortable"
 _NUMERIC = (*NUMBERS, *DECIMALS)
 _TRUTHS = ("true", "false")
-_NUMBER_PATTERN = r"-?(0|[1-9]\d{0,14})(\.\d+)?"
+_EXTREMES = ("math.least", "math.greatest")
 
 
-def as_number(rows: Node, column: Column) -> Expression:
-    """Returns the expression that parses a text column as numbers, printing a note about missing-value markers."""
-    if column.markers:
-        marker = column.markers[0]
-        others = f" (and {', '.join(map(repr, column.markers[1:4]))})" if len(column.markers) > 1 else ""
+class NumericText(NamedTuple):
+    """The numbers in a text value. The first four attributes are as in :class:`~mrcore.formats.row_form.Column`.
+
+    Attributes:
+        is_derived: a step has produced the text. It then stays text in steps that only pick among the values.
+    """
+
+    type: str
+    markers: tuple[str, ...] = ()
+    separators: str = ""
+    output_type: str = ""
+    is_derived: bool = False
+
+    @property
+    def keeps_text(self) -> bool:
+        """Whether minima and maxima are text too, because the numbers of derived text such as 007 would lose digits."""
+        return self.is_derived and self.output_type not in NUMBERS
+
+    def describe(self, column: Column) -> Column:
+        """Returns the column marked as holding these numbers."""
+        return replace(column, numbers=self.type, markers=self.markers, separators=self.separators)
+
+
+def column_value(rows: Node, name: str) -> Value:
+    """Returns a column with its types."""
+    return value_of(schema_of(rows) or NO_COLUMNS, Col(name))
+
+
+def _column_of(rows: Node, value: Value) -> Column | None:
+    """Returns the column that a value names, or None if it is a literal or a call."""
+    return (schema_of(rows) or NO_COLUMNS).get(value.expression.name) if isinstance(value.expression, Col) else None
+
+
+def name_of(value: Value) -> str:
+    """Returns the name by which messages refer to text: that of its column, or else that of its first source."""
+    if isinstance(value.expression, Col):
+        return value.expression.name
+    return next((column.name for _, column in (value.logical.text.sources if value.logical.text else ())), "")
+
+
+def numbers_of(rows: Node, value: Value) -> NumericText | None:
+    """Returns the numbers in a value, or None if it is not numeric text. It may read ahead in a sparse column."""
+    return numbers_in(rows, {"": value}).get("")
+
+
+def numbers_in(rows: Node, values: Mapping[str, Value], *, reads_all: bool = False) -> dict[str, NumericText]:
+    """Returns the numbers in those values that are numeric text. It reads ahead in each file only once.
+
+    Args:
+        reads_all: infer the types from all rows of the files, instead of the sample.
+    """
+    texts = {name: text for name, value in values.items() if (text := _candidate_type(rows, value))}
+    sources = [source for text in texts.values() for source in text.sources]
+    columns = iter((with_all_values if reads_all else with_later_values)(sources))
+    numbers = {
+        name: _merged_numbers(rows, values[name], text, [next(columns) for _ in text.sources])
+        for name, text in texts.items()
+    }
+    return {name: text for name, text in numbers.items() if text is not None}
+
+
+def _candidate_type(rows: Node, value: Value) -> TextType | None:
+    """Returns the type of a value if it may be numeric text, as far as that is known without reading ahead."""
+    text = value.logical.text
+    if text is None or ((column := _column_of(rows, value)) is not None and column.numbers):
+        return text
+    if value.type != "string" or text.list_depth or not text.literals <= {*NUMBERS}:
+        return None
+    if text.is_derived and (text.is_of_stream or not rows.is_bounded):  # a stream keeps the steps that it began with
+        return None
+    return text if all(column.numbers or is_sparse(column) for _, column in text.sources) else None
+
+
+def _merged_numbers(rows: Node, value: Value, text: TextType, sources: Sequence[Column]) -> NumericText | None:
+    """Returns the numbers in a value whose source columns are as given, or None if these have other text.
+
+    A union has the numbers of its first branch even then: a job fails if it has to parse the other text.
+    """
+    column = _column_of(rows, value)
+    first = column if column is not None and column.numbers else None
+    numeric = [source for source in sources if source.numbers]
+    has_other_text = not all(source.numbers or is_sparse(source) for source in sources)
+    has_one_notation = len({source.separators for source in numeric}) < 2
+    if first is None and (has_other_text or not numeric or not has_one_notation):
+        return None
+    if first is not None and not has_one_notation and "." in first.separators[1:]:  # 1.5 would become 15
+        return None
+    output_types = {source.output_type for source in numeric} | ({"string"} if text.literals else set())
+    output_types |= {""} if has_other_text or not has_one_notation else set()
+    output_type = next(kind for kind in ("", "string", "float", "int") if kind in output_types)
+    if first is not None and (text.is_of_stream or not rows.is_bounded or not numeric):
+        return NumericText(first.numbers, first.markers, first.separators, output_type)
+    kind = "float" if "float" in {source.numbers for source in numeric} | text.literals else "int"
+    markers = tuple(dict.fromkeys([marker for source in numeric for marker in source.markers]))
+    return NumericText(kind, markers, numeric[0].separators, output_type, first is None and text.is_derived)
+
+
+def as_number(rows: Node, value: Value, numbers: NumericText) -> Value:
+    """Returns numeric text parsed as numbers, and prints a note about its missing-value markers."""
+    if numbers.markers:
+        marker = numbers.markers[0]
+        others = f" (and {', '.join(map(repr, numbers.markers[1:4]))})" if len(numbers.markers) > 1 else ""
         note_once(
             rows,
-            f"column {column.name!r} is used as numbers, and {marker!r}{others} is treated as a missing value: write "
-            f"--null={_shell_word(marker)} (nulls=[{marker!r}]) to read that value as null in all steps",
+            f"column {name_of(value)!r} is used as numbers, and {marker!r}{others} is treated as a missing value: "
+            f"write --null={_shell_word(marker)} (nulls=[{marker!r}]) to read that value as null in all steps",
         )
-    return Call(f"parse_{column.numbers or 'float'}", (without_separators(column),))
+    return apply(f"parse_{numbers.type}", without_separators(value, numbers))
 
 
-def without_separators(column: Column) -> Expression:
-    """Returns an expression that normalizes numeric text to a decimal point and no thousands separators."""
-    value: Expression = Col(column.name)
-    if column.separators:
+def without_separators(value: Value, numbers: NumericText) -> Value:
+    """Returns numeric text with a decimal point and no thousands separators."""
+    if numbers.separators:
         from mrcore.formats.csv.csv_sample import replacements
 
-        for old, new in replacements(column.separators):
-            value = Call("replace", (value, Lit(old), Lit(new)))
+        for old, new in replacements(numbers.separators):
+            value = apply("replace", value, old, new)
     return value
 
 
-def _column_of(schema: Schema, name: str) -> Column | None:
-    """Returns the named column, marked as numeric text if it has numbers beyond the sample, or None if it is absent."""
-    return with_later_numbers(schema, [name]).get(name) or schema.get(name)
+def without_markers(rows: Node, value: Value, numbers: NumericText) -> Value:
+    """Returns numeric text with nulls in place of its missing-value markers."""
+    text = apply("json_key", value) if value.type == "json" else value
+    return apply("choose", apply("is_null", as_number(rows, value, numbers)), NULL, text)
 
 
-def output_type_of(schema: Schema, name: str) -> str:
-    """Returns the type that a text column of numbers gets in typed outputs such as Parquet.
+def with_sort_key(text: Value, key: Value) -> Value:
+    """Returns text prefixed with a key that sorts as the text should, so that min and max can return the text."""
+    return apply(CONCAT, apply(CONCAT, key, SORT_KEY_END), text)
 
-    Returns "" unless all of the column's sources hold compatible numbers.
-    """
-    if (sparse_column := with_later_numbers(schema, [name]).get(name)) is not None:
-        return sparse_column.output_type
-    if name not in schema or not schema[name].numbers or schema.field(name).lineage.is_computed:
-        return ""
-    sources = [origin.column for origin in schema.field(name).lineage.origins if not origin.column.is_empty]
-    kinds = {column.output_type for column in sources}
-    if "" in kinds or any(column.separators != schema[name].separators for column in sources):
-        return ""
-    return next((kind for kind in ("string", "float", "int") if kind in kinds), "")
+
+def original_text(sortable: Expression) -> Call:
+    """Returns the expression that strips the key added by :func:`with_sort_key`."""
+    return Call("split_part", (sortable, Lit(SORT_KEY_END), Lit(2)))
+
+
+def sortable_numbers(rows: Node, value: Value, numbers: NumericText) -> Value:
+    """Returns numeric text prefixed with a sort key. Missing values become null."""
+    return with_sort_key(value, apply("float_sort_text", as_number(rows, value, numbers._replace(type="float"))))
 
 
 def _shell_word(text: str) -> str:
@@ -117,6 +201,19 @@ def _may_be_numbers(column: Column) -> bool:
     """Whether a column is numeric text, or its sample has only empty fields and missing-value markers."""
     are_missing = column.type == "string" and column.markers and is_missing(column.markers[0].encode())
     return bool(column.numbers or column.unseen or are_missing)
+
+
+def _required_numbers(rows: Node, value: Value) -> NumericText | None:
+    """Returns how to parse text where only numbers will do, or None if it is not numeric.
+
+    A sparse column is then parsed as floats, without reading ahead.
+    """
+    column = _column_of(rows, value)
+    if column is None or not _may_be_numbers(column):
+        return numbers_of(rows, value)
+    if column.numbers and value.logical.text is not None:
+        return numbers_of(rows, value)
+    return NumericText(column.numbers or "float", column.markers, column.separators)
 
 
 def why_text(column: Column) -> str:
@@ -147,58 +244,12 @@ def why_text(column: Column) -> str:
     return f"it has the value {value!r}: convert it with replace() and cast()"
 
 
-def why_text_in(rows: Node, name: str) -> str:
-    """Explains which value made the numeric-looking column ``name``, or a source of it, text.
-
-    Returns "" if none did.
-    """
-    schema = schema_of(rows) or NO_COLUMNS
-    if name not in schema or schema[name].type != "string":
+def why_text_in(rows: Node, value: Value) -> str:
+    """Explains which value made a numeric-looking column, or a source of it, text. Returns "" if none did."""
+    if value.type != "string":
         return ""
-    source_columns = [origin.column for origin in schema.field(name).lineage.origins]
-    return next(filter(None, map(why_text, [schema[name], *source_columns])), "")
-
-
-def _note_text_ordering(rows: Node, name: str, column: Column | None) -> None:
-    """Prints a note if a column is, or may be, ordered as text although its file contains numbers.
-
-    Raises:
-        UsageError: the column was numeric in the sample, and only a later value turned it into text.
-    """
-    check_order(rows, value_of(schema_of(rows) or NO_COLUMNS, Col(name)))
-    if column is not None and column.type != "string":
-        return
-    origins = [] if column is None else (schema_of(rows) or NO_COLUMNS).field(name).lineage.origins
-    for origin in origins:
-        if isinstance(origin.source, Table) and origin.column.name in options_of(origin.source.paths).former_numbers:
-            raise UsageError(
-                f"column {name!r} has text among its numbers: state its type, or mark that text as missing with --null"
-            )
-    from mrcore.plan.text_samples import first_text
-
-    if column is not None and (reason := why_text(column)):
-        note_once(rows, f"column {name!r} is compared as text, because {reason}")
-    elif column is not None and re.fullmatch(_NUMBER_PATTERN, first_value := first_text(rows, name, JsonLines)):
-        note_once(
-            rows,
-            f"column {name!r} has numbers in quotes, such as {first_value!r}, which are compared as text: --type "
-            f"{_shell_word(f'{name}=float')} reads them as numbers; add --null for missing-value markers such as NA",
-        )
-    elif origins and all(origin.column.numbers for origin in origins):
-        note_once(
-            rows,
-            f"column {name!r} has numbers, but is compared as text because it is the result of an earlier step: "
-            "add cast(float)",
-        )
-    elif column is None or not column.guessed:
-        source_column = (schema_of(first_source(rows)) or NO_COLUMNS).get(name)
-        if source_column is not None and source_column.numbers and source_column.markers:
-            note_once(
-                rows,
-                f"column {name!r} has {source_column.markers[0]!r} among its numbers, and is compared as text after "
-                f"a conversion to text: --null={_shell_word(source_column.markers[0])} "
-                f"(nulls={[source_column.markers[0]]}) reads the column as numbers",
-            )
+    sources = [column for _, column in value.logical.text.sources] if value.logical.text else []
+    return next(filter(None, map(why_text, filter(None, [_column_of(rows, value), *sources]))), "")
 
 
 def check_order(rows: Node, values: Value) -> None:
@@ -252,120 +303,104 @@ def _notes_on(source: Node) -> set[str]:
     return set()
 
 
-class _Typed(NamedTuple):
-    """An expression and its physical type."""
+def fit_numbers(rows: Node, operation: str, operands: Sequence[Value], *, parses_choices: bool = True) -> Value:
+    """Returns a call with its text operands parsed wherever it needs numbers or booleans.
 
-    expression: Expression
-    type: str
-
-
-def fit_numbers(rows: Node, expression: Expression) -> Expression:
-    """Returns the expression with text columns parsed wherever it needs numbers or booleans.
+    Args:
+        parses_choices: ``when`` and ``coalesce`` of columns with markers such as ``NA`` give numbers.
 
     Raises:
-        UsageError: the expression uses such a column and has a type error; see
-            :func:`mrcore.engine.expr.expression_types.type_of`.
+        UsageError: an operand looks numeric but is text, or a choice has made it numbers where the call needs text.
     """
-    schema = schema_of(rows)
-    used_columns = [schema[name] for name in columns_in(expression) if name in schema] if schema is not None else []
-    has_numbers = any(_may_be_numbers(column) or column.is_empty or why_text(column) for column in used_columns)
-    if schema is None or not (
-        has_numbers or any(column.guessed and column.type == "string" for column in used_columns)
-    ):
-        return expression
-    from mrcore.plan.text_samples import first_text
-
-    types = TypesOf(schema)
-    boolean_columns = set[str]()
-
-    def of_call(call: Call, arguments: list[_Typed]) -> _Typed:
-        """Returns one call with its text arguments parsed as the operation requires."""
-        # Parse text columns of true and false where the operation takes booleans.
-        is_cast = call.operation in ("to_int", "to_float")
-        for index in [0] if is_cast else _boolean_argument_indexes(call.operation, arguments):
-            value, kind = arguments[index]
-            if isinstance(value, Col) and kind == "string" and first_text(rows, value.name).lower() in _TRUTHS:
-                if is_cast:
-                    remedy = "to get 1 for true, write cast(bool) before this cast"
-                    note_once(rows, f"column {value.name!r} is text: {remedy}")
-                    continue
-                arguments[index] = _Typed(Call("str.to_bool", (value,)), "bool")
-                boolean_columns.add(value.name)
-        # The + operator concatenates if an operand is ordinary text.
-        may_be_concat = call.operation == "add" and all(
-            argument.type in ("string", "null", "json") for argument in arguments
-        )
-        if may_be_concat and any(_is_text(argument, schema) for argument in arguments):
-            call = Call(CONCAT, call.arguments)
-            may_be_concat = False
-        arguments = [_Typed(*argument) for argument in _coerce_mixed_json_operands(call.operation, arguments, schema)]
-        columns = [
-            schema[argument.expression.name] if isinstance(argument.expression, Col) else None for argument in arguments
-        ]
-        null_tested = _column_of(schema, columns[0].name) if call.operation == "is_null" and columns[0] else None
-        if null_tested is not None and null_tested.markers and output_type_of(schema, null_tested.name):
-            # Parse as float, so that a fraction beyond the sample does not make the null test fail.
-            arguments[0] = _Typed(as_number(rows, msgspec.structs.replace(null_tested, numbers="float")), "float")
-        # Parse numeric text where the operation takes numbers.
-        numeric_indexes = _numeric_argument_indexes(call, arguments, columns)
-        if call.operation == "choose" and not numeric_indexes:
-            numeric_indexes = _numeric_branches(arguments, schema)
-        for index in numeric_indexes:
-            column = columns[index]
-            if column is not None and _may_be_numbers(column):
-                arguments[index] = _Typed(as_number(rows, column), column.numbers or "float")
-                if call.operation == "choose":  # in coalesce(), the null test must use the parsed value too
-                    arguments[0] = arguments[0]._replace(
-                        expression=_null_test_on_numbers(arguments[0].expression, column, rows)
-                    )
-            elif column is not None and (reason := why_text(column)):
-                concat_hint = "; to join texts, use mr.concat_str()" if may_be_concat else ""
-                raise UsageError(f"column {column.name!r} is text, not numbers, because {reason}{concat_hint}")
+    arguments = _with_booleans(rows, operation, operands)
+    # The + operator concatenates if an operand is ordinary text.
+    may_be_concat = operation == "add" and all(argument.type in ("string", "null", "json") for argument in arguments)
+    if may_be_concat and any(_is_text(rows, argument) for argument in arguments):
+        operation = CONCAT
+        may_be_concat = False
+    arguments = _with_mixed_json_operands(rows, operation, arguments)
+    if operation == "is_null" and (numbers := numbers_of(rows, arguments[0])) and numbers.markers:
+        if numbers.output_type:  # parse as float, so that a fraction beyond the sample does not make the test fail
+            arguments[0] = as_number(rows, arguments[0], numbers._replace(type="float"))
+    elif operation.startswith("list."):
+        arguments = _with_numeric_elements(rows, operation, arguments)
+    numeric_indexes = _numeric_argument_indexes(rows, operation, arguments)
+    if operation == "choose" and parses_choices and not numeric_indexes:
+        numeric_indexes = _numeric_branches(rows, arguments)
+    for index in numeric_indexes:
+        text = arguments[index]
+        if (numbers := _required_numbers(rows, text)) is not None:
+            arguments[index] = as_number(rows, text, numbers)
+            if operation == "choose" and isinstance(text.expression, Col):  # as in coalesce()
+                condition = _null_test_on_numbers(arguments[0].expression, text.expression, arguments[index].expression)
+                arguments[0] = arguments[0]._replace(expression=condition)
+        elif (column := _column_of(rows, text)) is not None and (reason := why_text(column)):
+            concat_hint = "; to join texts, use mr.concat_str()" if may_be_concat else ""
+            raise UsageError(f"column {column.name!r} is text, not numbers, because {reason}{concat_hint}")
+    are_empty = [(column := _column_of(rows, argument)) is not None and column.is_empty for argument in arguments]
+    remedy = next(filter(None, map(remedy_for_parsed, operands)), "")
+    if (any(are_empty) or remedy) and all(argument.type for argument in arguments):
+        call = Call(operation, tuple([argument.expression for argument in arguments]))
         try:
-            return _call(call.operation, arguments)
-        except UsageError:
-            if not any(column is not None and column.is_empty for column in columns):
-                raise
-        # The types do not match. An empty column has no real type, so retry with null in its place.
-        nulls = [column is not None and column.is_empty for column in columns]
-        return _call(
-            call.operation, [_NULL if is_null else argument for argument, is_null in zip(arguments, nulls, strict=True)]
-        )
-
-    coerced = fold(expression, lambda leaf: _Typed(leaf, type_of_leaf(leaf, types)), of_call).expression
-    return compact(coerced) if has_numbers or boolean_columns else expression
+            typed_call(call, [(argument.expression, argument.type) for argument in arguments])
+        except UsageError as error:
+            if not any(are_empty):
+                raise type_error("", f"{(error._mismatch or str(error)).partition(': ')[0]}: {remedy}") from None
+            # An empty column has no real type, so null takes its place.
+            arguments = [NULL if is_empty else value for value, is_empty in zip(arguments, are_empty, strict=True)]
+    return apply(operation, *arguments)
 
 
-_NULL = _Typed(Lit(None), "null")
+def remedy_for_parsed(value: Value) -> str:
+    """Returns advice on keeping the text if a step such as ``when`` has parsed a value as numbers, otherwise ""."""
+    text = value.logical.text
+    if value.type not in NUMBERS or text is None or not text.sources:
+        return ""
+    types = ", ".join(dict.fromkeys([f"{column.name!r}: str" for _, column in text.sources]))
+    return f"column {text.sources[0][1].name!r} was used as numbers; to keep its text, read it with types={{{types}}}"
 
 
-def _coerce_mixed_json_operands(
-    operation: str, arguments: Sequence[tuple[Expression, str]], schema: Mapping[str, Column]
-) -> list[tuple[Expression, str]]:
-    """Returns a call's ``(argument, type)`` pairs with JSON columns of mixed types made usable.
+def _with_booleans(rows: Node, operation: str, operands: Sequence[Value]) -> list[Value]:
+    """Returns the operands with text of true and false parsed where the operation takes booleans."""
+    arguments = list(operands)
+    is_cast = operation in ("to_int", "to_float")
+    for index in [0] if is_cast else _boolean_argument_indexes(operation, arguments):
+        value = arguments[index]
+        if value.type != "string" or not (isinstance(value.expression, Col) or rows.is_bounded):
+            continue
+        from mrcore.plan.text_samples import first_text
+
+        if first_text(value).lower() in _TRUTHS and is_cast:
+            note_once(rows, f"column {name_of(value)!r} is text: to get 1 for true, write cast(bool) before this cast")
+        elif first_text(value).lower() in _TRUTHS:
+            arguments[index] = apply("str.to_bool", value)
+    return arguments
+
+
+def _with_mixed_json_operands(rows: Node, operation: str, arguments: list[Value]) -> list[Value]:
+    """Returns a call's arguments with JSON columns of mixed types made usable.
 
     For equality and ``is_in``, all operands become JSON keys. Where the operation takes text, such columns become text.
     """
-    columns = [schema[value.name] if isinstance(value, Col) and kind == "json" else None for value, kind in arguments]
+    columns = [_column_of(rows, value) if value.type == "json" else None for value in arguments]
     mixed = [
         column for column in columns if column is not None and (column.numbers or column.unseen) and not column.is_empty
     ]
     if not mixed:
-        return list(arguments)
-    values = literals_of(arguments[1][0]) if operation == IS_IN else []
-    kinds = {kind for _, kind in arguments[: 1 if operation == IS_IN else None]}
+        return arguments
+    values = literals_of(arguments[1].expression) if operation == IS_IN else []
+    kinds = {value.type for value in arguments[: 1 if operation == IS_IN else None]}
     kinds |= {"string" for literal in values if type(literal.value) in (str, bool)} | {
         literal.kind for literal in values if literal.kind
     }
     if operation in ("equal", IS_IN):
         are_numbers = mixed[0].markers and not kinds & {"string", "bool"}  # markers then count as null
         if are_numbers or not kinds <= {"json", "int", "float", "string", "bool"}:
-            return list(arguments)
-        keys: list[tuple[Expression, str]] = [(Call("json_key", (value,)), "string") for value, _ in arguments]
-        if operation == IS_IN:
-            key_set = set_of([None if literal.value is None else key_of(literal.value) for literal in values])
-            keys[1] = key_set, key_set.kind
-        return keys
+            return arguments
+        if operation == "equal":
+            return [apply("json_key", value) for value in arguments]
+        key_set = set_of([None if literal.value is None else key_of(literal.value) for literal in values])
+        return [apply("json_key", arguments[0]), value_of(NO_COLUMNS, key_set)]
     text_parameters = (
         "string",
         "long",
@@ -374,14 +409,24 @@ def _coerce_mixed_json_operands(
         *(["same"] if "string" in kinds or operation == "to_text" else []),
     )
     return [
-        (Call("json_text", (argument[0],)), "string")
-        if column in mixed and parameter_type in text_parameters
-        else argument
+        apply("json_text", argument) if column in mixed and parameter_type in text_parameters else argument
         for argument, column, parameter_type in zip(arguments, columns, OPERATIONS[operation].takes, strict=True)
     ]
 
 
-def _boolean_argument_indexes(operation: str, arguments: Sequence[_Typed]) -> list[int]:
+def _with_numeric_elements(rows: Node, operation: str, arguments: list[Value]) -> list[Value]:
+    """Returns the arguments of a list operation, with lists of numeric text converted if it orders or adds them."""
+    lists, *options = arguments
+    text = derived(lists.logical.text, -1)
+    if text is None or operation not in ("list.min", "list.max", "list.sort", "list.sum", "list.mean"):
+        return arguments
+    numbers = numbers_of(rows, NULL._replace(type="string", logical=lists.logical.with_text(text)))
+    if numbers is None or numbers.keeps_text or numbers.separators or options[-1].expression != Lit("string"):
+        return arguments
+    return [apply("list.cast", lists, numbers.type), *options[:-1], value_of(NO_COLUMNS, Lit(numbers.type))]
+
+
+def _boolean_argument_indexes(operation: str, arguments: Sequence[Value]) -> list[int]:
     """Returns the indexes of the arguments that the operation requires or accepts as booleans."""
     if operation in ("math.to_bool", "math.addend"):
         return [0]
@@ -397,54 +442,57 @@ def _boolean_argument_indexes(operation: str, arguments: Sequence[_Typed]) -> li
     ]
 
 
-def _is_text(value: _Typed, schema: Mapping[str, Column]) -> bool:
+def _is_text(rows: Node, value: Value) -> bool:
     """Whether a value is ordinary text, which ``+`` concatenates, as opposed to a numeric-looking column."""
-    column = schema[value.expression.name] if isinstance(value.expression, Col) else None
-    return value.type == "string" and not (column and (_may_be_numbers(column) or column.is_empty or why_text(column)))
+    column = _column_of(rows, value)
+    if value.type != "string" or (column and (_may_be_numbers(column) or column.is_empty or why_text(column))):
+        return False
+    return (numbers := numbers_of(rows, value)) is None or numbers.keeps_text
 
 
-def _call(operation: str, arguments: Sequence[_Typed]) -> _Typed:
-    """Builds a call and returns it with its type. Raises UsageError if the argument types are invalid."""
-    call = Call(operation, tuple([argument.expression for argument in arguments]))
-    return _Typed(call, typed_call(call, arguments)[1])
-
-
-def _null_test_on_numbers(condition: Expression, column: Column, rows: Node) -> Expression:
+def _null_test_on_numbers(condition: Expression, text: Col, numbers: Expression) -> Expression:
     """Returns a null test of a text column rewritten to test its parsed numbers. Other conditions are unchanged."""
     if isinstance(condition, Call) and condition.operation == "not":
-        return Call("not", (_null_test_on_numbers(condition.arguments[0], column, rows),))
-    is_test = isinstance(condition, Call) and condition.operation == "is_null"
-    is_test = is_test and isinstance(condition, Call) and condition.arguments[0] == Col(column.name)
-    return Call("is_null", (as_number(rows, column),)) if is_test else condition
+        return Call("not", (_null_test_on_numbers(condition.arguments[0], text, numbers),))
+    is_test = isinstance(condition, Call) and condition.operation == "is_null" and condition.arguments[0] == text
+    return Call("is_null", (numbers,)) if is_test else condition
 
 
-def _numeric_branches(arguments: Sequence[_Typed], schema: Schema) -> list[int]:
-    """Returns the indexes of the non-null branches of a ``when`` if all are numeric text columns, otherwise ``[]``."""
-    indexes = [index for index in (1, 2) if arguments[index] != _NULL]
-    values = [arguments[index].expression for index in indexes]
-    are_numbers = all(isinstance(value, Col) and output_type_of(schema, value.name) in NUMBERS for value in values)
-    return indexes if are_numbers else []
+def _numbers_of_all(rows: Node, values: Sequence[Value]) -> list[NumericText]:
+    """Returns the numbers of the values if all but nulls are numeric text, otherwise ``[]``."""
+    texts = [value for value in values if value.type != "null"]
+    if not all((text := _candidate_type(rows, value)) and text.sources for value in texts):  # avoids reading ahead
+        return []
+    numbers = list(filter(None, [numbers_of(rows, value) for value in texts]))
+    return numbers if len(numbers) == len(texts) else []
 
 
-def _numeric_argument_indexes(call: Call, arguments: Sequence[_Typed], columns: Sequence[Column | None]) -> list[int]:
+def _numeric_branches(rows: Node, arguments: Sequence[Value]) -> list[int]:
+    """Returns the indexes of the branches of a ``when`` if they are files' columns that lose nothing as numbers."""
+    numbers = _numbers_of_all(rows, arguments[1:])
+    are_numbers = numbers and all(text.output_type in NUMBERS and not text.is_derived for text in numbers)
+    return [1, 2] if are_numbers else []
+
+
+def _numeric_argument_indexes(rows: Node, operation: str, arguments: Sequence[Value]) -> list[int]:
     """Returns the indices of the arguments that have to be numbers."""
-    if call.operation == IS_IN:
+    if operation == IS_IN:
         values = [literal for literal in literals_of(arguments[1].expression) if literal.value is not None]
         return [0] if values and all(type_of_leaf(literal, {}) in _NUMERIC for literal in values) else []
-    if call.operation in ("to_int", "to_float"):
-        return [0] if columns[0] is not None and columns[0].separators else []
-    if call.operation in (*PARSES, "math.to_bool"):
-        return [] if call.operation in PARSES else [0]
-    parameters = OPERATIONS[call.operation].takes
+    if operation in ("to_int", "to_float"):
+        text = _candidate_type(rows, arguments[0])
+        return [0] if text is not None and any(column.separators for _, column in text.sources) else []
+    if operation in (*PARSES, "math.to_bool"):
+        return [] if operation in PARSES else [0]
+    parameters = OPERATIONS[operation].takes
     same_type_indexes = [index for index, parameter in enumerate(parameters) if parameter == "same"]
-    are_numbers = call.operation in ("less", "equal") and all(
-        column is not None and column.numbers and (call.operation == "less" or column.markers) for column in columns
-    )
-    if call.operation in ("math.least", "math.greatest", "math.clip"):
-        are_numbers = all(
-            column and column.numbers for column, value in zip(columns, arguments, strict=True) if value != _NULL
-        )
-    if not are_numbers and not any(arguments[index].type in _NUMERIC for index in same_type_indexes):
+    numbers = _numbers_of_all(rows, arguments) if operation in ("less", "equal", "math.clip", *_EXTREMES) else []
+    if operation in ("less", "equal") and len(numbers) < len(arguments):
+        numbers = []
+    elif operation == "equal":  # codes such as 007 and 7 stay distinct
+        are_codes = any(text.keeps_text or not (text.markers or text.output_type in NUMBERS) for text in numbers)
+        numbers = [] if are_codes else numbers
+    if not numbers and not any(arguments[index].type in _NUMERIC for index in same_type_indexes):
         same_type_indexes = []
     return [
         *same_type_indexes,
@@ -452,50 +500,57 @@ def _numeric_argument_indexes(call: Call, arguments: Sequence[_Typed], columns: 
     ]
 
 
+def extreme_of_codes(rows: Node, operation: str, operands: Sequence[Value]) -> Value | None:
+    """Returns the lesser or greater of two numeric texts as text, or None unless one of them keeps its text."""
+    numbers = _numbers_of_all(rows, operands) if operation in _EXTREMES else []
+    if len(numbers) < len(operands) or not any(text.keeps_text for text in numbers):
+        return None
+    keyed = [sortable_numbers(rows, value, text) for value, text in zip(operands, numbers, strict=True)]
+    return apply("split_part", apply(operation, *keyed), SORT_KEY_END, 2)
+
+
 def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node, tuple[RowAggregate, ...]]:
     """Adds a parsed column for each text column that the aggregates use as numbers or times.
 
     Returns the new input plan, and the aggregates rewritten to read the parsed columns.
     """
-    schema = schema_of(rows) or NO_COLUMNS
     parsed_columns = dict[str, "Expression"]()
 
     def column_for(aggregate: RowAggregate, name: str) -> str:
         """Returns the column that the aggregate should read for ``name``, registering a parsed one if needed."""
-        column = _column_of(schema, name)
+        value = column_value(rows, name)
         definition = aggregate.definition
         compares = definition.takes == "ordered"
-        if column is None:
-            if compares:
-                _note_text_ordering(rows, name, None)
-            return name
-        if compares and column.type == "string" and not column.numbers:
-            from mrcore.plan.text_times import as_time, sortable_text
+        numbers = numbers_of(rows, value) or (_required_numbers(rows, value) if definition.takes == "numbers" else None)
+        kind, parsed = "number", None
+        if numbers is None and compares:
+            from mrcore.plan.text_notes import note_text_order
+            from mrcore.plan.text_times import as_time, sortable_times
 
-            if definition.returns == "value" and (texts := sortable_text(rows, name)) is not None:
-                parsed_columns[parsed_name := f"{_SORTABLE}{HIDDEN}{name}"] = texts
-                return parsed_name
-            if (times := as_time(rows, name)) is not None:
-                parsed_columns[parsed_name := f"{PARSED}time{HIDDEN}{name}"] = times
-                return parsed_name
-        needs_numbers = definition.takes == "numbers" and _may_be_numbers(column)
-        if not needs_numbers and not (column.numbers and (compares or column.markers)):
-            if compares:
-                _note_text_ordering(rows, name, column)
+            if definition.returns == "value" and (parsed := sortable_times(rows, value)) is not None:
+                kind = "sortable"
+            elif (parsed := as_time(rows, value)) is not None:
+                kind = "time"
+            else:
+                note_text_order(rows, value)
+        elif numbers is None:
             return name
-        value = as_number(rows, column)
-        parsed_name = f"{PARSED}number{HIDDEN}{name}"
-        is_count = (definition.takes, definition.returns) == ("any", "int")
-        # Different spellings of a number stay distinct.
-        if is_count and (column.type, aggregate.function) != ("json", "count"):
-            text = Call("json_key", (Col(name),)) if column.type == "json" else Col(name)
-            value = Call("choose", (Call("is_null", (value,)), Lit(None), text))
-            parsed_name = f"{PARSED}text{HIDDEN}{name}"
-        parsed_columns[parsed_name] = value
+        elif compares and definition.returns == "value" and numbers.keeps_text:
+            kind, parsed = "sortable", sortable_numbers(rows, value, numbers)
+        elif compares or definition.takes == "numbers":
+            parsed = as_number(rows, value, numbers)
+        elif numbers.markers:
+            # In counts, different spellings of a number stay distinct.
+            is_count = definition.returns == "int" and (value.type, aggregate.function) != ("json", "count")
+            kind = "text" if is_count or numbers.is_derived else "number"
+            parsed = (without_markers if kind == "text" else as_number)(rows, value, numbers)
+        if parsed is None:
+            return name
+        parsed_columns[parsed_name := f"{PARSED}{kind}{HIDDEN}{name}"] = compact(parsed.expression)
         return parsed_name
 
     new_aggregates = [
-        msgspec.structs.replace(
+        replace(
             aggregate,
             column=column_for(aggregate, aggregate.column),
             argument=column_for(aggregate, aggregate.argument)
@@ -508,13 +563,9 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
 
 
 def with_original_texts(groups: GroupBy) -> Node:
-    """Returns a plan that strips the sort keys, added by :func:`fit_aggregates`, from minimum and maximum times."""
+    """Returns a plan that strips the sort keys, added by :func:`fit_aggregates`, from minima and maxima."""
     names = [aggregate.name for aggregate in groups.aggregates if aggregate.column.startswith(_SORTABLE)]
-    if not names:
-        return groups
-    from mrcore.plan.text_times import original_text
-
-    return Select(groups, tuple([(name, original_text(Col(name))) for name in names]), keeps=True)
+    return Select(groups, tuple([(name, original_text(Col(name))) for name in names]), keeps=True) if names else groups
 
 
 def sort_key_of(rows: Node, name: str) -> Expression:
@@ -522,22 +573,24 @@ def sort_key_of(rows: Node, name: str) -> Expression:
 
     Numbers and times in text are parsed, and timedeltas become microseconds. Other columns are sorted as they are.
     """
-    schema = schema_of(rows) or NO_COLUMNS
-    column = _column_of(schema, name)
-    if column is not None and column.numbers:
-        return as_number(rows, column)
-    if schema.logical_type(name).unit == TIMEDELTA:
+    value = column_value(rows, name)
+    if (numbers := numbers_of(rows, value)) is not None:
+        return as_number(rows, value, numbers).expression
+    if value.logical.unit == TIMEDELTA:
         return Call("dt.to_microseconds", (Col(name),))
-    if column is not None and column.type == "string":
-        from mrcore.plan.text_times import sort_key
+    if value.type not in ("string", ""):
+        check_order(rows, value)
+        return Col(name)
+    from mrcore.plan.text_notes import note_text_order
+    from mrcore.plan.text_times import sort_key
 
-        if (times := sort_key(rows, name)) is not None:
-            return times
-    _note_text_ordering(rows, name, column)
+    if (times := sort_key(rows, value)) is not None:
+        return compact(times.expression)
+    note_text_order(rows, value)
     return Col(name)
 
 
-def fit_columns(rows: Node, other_columns: Mapping[str, Column]) -> Node:
+def fit_columns(rows: Node, other_columns: Mapping[str, Column], *, is_join: bool = False) -> Node:
     """Returns a plan whose columns are converted, where possible, to the types on the other side of a join or union.
 
     Args:
@@ -560,10 +613,10 @@ def fit_columns(rows: Node, other_columns: Mapping[str, Column]) -> Node:
             conversions[column.name] = converted(Col(column.name), column.type, other.type)
         elif column.type == "json" and not column.markers:  # 1 and "1" stay distinct
             continue
-        elif other.type in _NUMERIC and (
-            column.unseen or column.numbers == "int" or (column.numbers and column.markers)
-        ):
-            conversions[column.name] = as_number(rows, column)
+        elif other.type in _NUMERIC and (numbers := _required_numbers(rows, value := column_value(rows, column.name))):
+            is_float_code = bool(column.numbers) and numbers.type == "float" and not numbers.markers
+            if not is_float_code and (is_join or not numbers.keeps_text):
+                conversions[column.name] = as_number(rows, value, numbers).expression
     return Select(rows, tuple(conversions.items()), True) if conversions else rows
 
 
@@ -573,10 +626,16 @@ def fit_branches(branches: Sequence[Node]) -> list[Node]:
     for branch in branches:
         for column in columns_of(branch) or ():
             target = target_columns.get(column.name)
-            if (
-                target is None
-                or target.is_empty
-                or (_may_be_numbers(target) and column.type in _NUMERIC and not column.is_empty)
-            ):
+            is_text = target is not None and (target.type == "string" or _may_be_numbers(target))
+            if target is None or target.is_empty or (is_text and column.type in _NUMERIC and not column.is_empty):
                 target_columns[column.name] = column
     return [fit_columns(branch, target_columns) for branch in branches]
+
+
+def as_numeric_text(rows: Node, names: Sequence[str]) -> list[Expression] | None:
+    """Returns the named columns as numeric text, or None unless they are a mix of numbers and numeric text."""
+    values = [column_value(rows, name) for name in names]
+    texts = [value for value in values if value.type not in NUMBERS]
+    if any(value.type != "string" for value in texts) or not _numbers_of_all(rows, texts):
+        return None
+    return [(value if value.type == "string" else apply("number_text", value)).expression for value in values]

@@ -1,7 +1,7 @@
 """Samples the text columns of files, to detect whether they hold times or booleans.
 
-Files are sampled when a step first needs this for a column, so other jobs read nothing extra. Only file columns,
-partition columns and columns with these in their lineage are sampled.
+Files are sampled when a step first needs this for a column, so other jobs read nothing extra. The
+:class:`~mrcore.plan.text_types.TextType` of a value names the columns to sample.
 """
 
 from __future__ import annotations
@@ -19,7 +19,6 @@ from mrcore.kernels.formats.csv import is_missing
 from mrcore.kernels.values.value import read_time
 from mrcore.plan.message_samples import inputs_to_sample
 from mrcore.plan.nodes import Table, cached_in_nodes
-from mrcore.plan.properties import schema_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -27,8 +26,8 @@ if TYPE_CHECKING:
 
     from mrcore.formats.discovery.inputs import Input
     from mrcore.formats.row_form import Column, ColumnarForm
+    from mrcore.plan.logical_types import Value
     from mrcore.plan.nodes import Node
-    from mrcore.plan.schemas import Origin
 
     FileForm = Csv | JsonLines | ColumnarForm
 
@@ -41,15 +40,16 @@ FIRST_VALUES = 8  # a column of times must have a time among this many first val
 FIRST_BYTES = 16 << 10  # bytes read to find those first values
 SPELLING_FILES_MAX = 8  # the number of files whose samples are searched for different spellings
 _DIGITS_AS_ZEROS = str.maketrans("123456789", "0" * 9)
+_END_OF_TIME = r"(?i)[-+]?infinity|(9999-12-31|0001-01-01).+:\d\d[\d.]* ?[-+][\d:]+"
 
 
-def first_text(rows: Node, name: str, form: type = object) -> str:
-    """Returns one of the first values of a column that was inferred as text, or "" if there is none.
+def first_text(value: Value, form: type = object) -> str:
+    """Returns one of the first values of text whose type was inferred, or "" if there is none.
 
     Args:
         form: consider only files whose format is an instance of this class.
     """
-    table, column = next(iter(origins_of(rows, name)), (None, None))
+    table, column = next(iter(sources_of(value)), (None, None))
     if table is None or column is None or not column.guessed or not isinstance(table.form, form):
         return ""
     if column.in_path and form is not object:  # the files have no such column
@@ -57,18 +57,9 @@ def first_text(rows: Node, name: str, form: type = object) -> str:
     return first_text_in(table, column) or ""
 
 
-def origins_of(rows: Node, name: str) -> list[tuple[Table, Column]]:
-    """Returns the ``(table, column)`` pairs from which text column ``name`` was read."""
-    schema = schema_of(rows)
-    if schema is None or name not in schema or schema[name].type != "string":
-        return []
-    return text_columns(schema.field(name).lineage.origins)
-
-
-def text_columns(origins: Iterable[Origin]) -> list[tuple[Table, Column]]:
-    """Returns ``(table, column)`` for each origin that is a text column of files."""
-    texts = [origin for origin in origins if origin.column.type == "string" and not origin.list_depth]
-    return [(origin.source, origin.column) for origin in texts if isinstance(origin.source, Table)]
+def sources_of(value: Value) -> list[tuple[Table, Column]]:
+    """Returns the ``(table, column)`` pairs from which text was read."""
+    return value.logical.text.file_columns if value.type == "string" and value.logical.text else []
 
 
 class ColumnSample(TimeSample):
@@ -85,6 +76,7 @@ class ColumnSample(TimeSample):
         self.spellings: set[str] | None = None
         self._name = origins[0][1].name if origins else ""
         self._is_columnar = any(isinstance(table.form, Columnar) and not column.in_path for table, column in origins)
+        self._table = origins[0][0] if origins else None
         self._count = 0
         self._has_rows = False
 
@@ -122,7 +114,7 @@ class ColumnSample(TimeSample):
         self._has_rows = True
         prefix_length = len("25/12/2025") if self.is_enough else None
         distinct_texts = {text[:prefix_length]: text for text in texts}.values()
-        if values := [*filter(_is_value, map(str.strip, distinct_texts))]:
+        if values := [*_telling_values(self._table, distinct_texts)]:
             self._count += len(texts)
             self.add(values)
 
@@ -155,9 +147,9 @@ def sample_of(origins: Sequence[tuple[Table, Column]]) -> ColumnSample:
     return cache[key]
 
 
-def spellings_in(rows: Node, name: str) -> set[str]:
+def spellings_in(value: Value) -> set[str]:
     """Returns the digit patterns (:func:`spelling_of`) in a text column's sample, with "" for markers like ``NA``."""
-    origins = origins_of(rows, name)
+    origins = sources_of(value)
     sample = sample_of(origins)
     if sample.spellings is None:
         masked = set[str]()
@@ -278,16 +270,16 @@ def _first_columnar_text(table: Table, column: Column) -> str | None:
         for source, form in _files_of(table)[:1]:
             assert isinstance(form, Columnar)
             texts = extremes_of(source, form, column)
-            if not any(map(is_time, texts)) and not (texts and _is_value(texts[0].strip())):
+            if not any(map(is_time, texts)) and not any(_telling_values(table, texts[:1])):
                 with contextlib.closing(_texts_of(source, form, [column], FIRST_BYTES)) as batches:
                     (texts,) = next(batches, [[]])
-            return _likely_time(texts)
+            return _likely_time(table, texts)
     return None
 
 
-def _likely_time(texts: Iterable[str]) -> str | None:
+def _likely_time(table: Table, texts: Iterable[str]) -> str | None:
     """Returns the first time among the first values, or else the first value."""
-    values = list(itertools.islice(filter(_is_value, map(str.strip, texts)), FIRST_VALUES))
+    values = list(itertools.islice(_telling_values(table, texts), FIRST_VALUES))
     return next(filter(is_time, values), values[0]) if values else None
 
 
@@ -302,9 +294,21 @@ def _first_texts(table: Node) -> dict[str, str]:
     with suppress_unless_outage(InputError):
         for source, form in _files_of(table)[:1]:
             for batch in _texts_of(source, form, columns, FIRST_BYTES):
-                firsts = zip(columns, map(_likely_time, batch), strict=True)
+                firsts = zip(columns, [_likely_time(table, texts) for texts in batch], strict=True)
                 return {column.name: first for column, first in firsts if first is not None}
     return {}
+
+
+def _telling_values(table: Table | None, texts: Iterable[str]) -> Iterator[str]:
+    """Yields the values that show whether a column holds times: neither missing values, nor the ends of time.
+
+    A stream does not parse the ends of time, so there they count as text.
+    """
+    is_stream = table is not None and (table.cut or not table.is_bounded)
+    for text in filter(_is_value, map(str.strip, texts)):
+        may_be_end = text[-1] in "yY" or text.startswith(("9999", "0001"))
+        if is_stream or not (may_be_end and re.fullmatch(_END_OF_TIME, text)):
+            yield text
 
 
 def _is_value(text: str) -> bool:

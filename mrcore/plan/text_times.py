@@ -1,9 +1,9 @@
-"""Coerces text columns to dates or timestamps where a step needs times, in the format detected from a sample.
+"""Decides how times in text are compared, sorted and joined, in the format that a sample shows.
 
 :mod:`mrcore.plan.text_samples` reads the sample.
 
 Even a column in ISO 8601 is parsed, because one differently spelled value beyond the sample would make text order
-wrong. Only dates without a time of day are sorted as text, and only if the sample spells them all alike.
+wrong.
 """
 
 from __future__ import annotations
@@ -13,7 +13,6 @@ import re
 import msgspec
 
 from mrcore.base.notes import note
-from mrcore.engine.expr.expression_types import CONCAT
 from mrcore.engine.expr.expressions import (
     IS_IN,
     SHOWN_WHOLE,
@@ -32,10 +31,9 @@ from mrcore.errors import UsageError
 from mrcore.formats.row_form import Csv, JsonLines
 from mrcore.formats.schemas.time_formats import ORDERS, TIMES, orders_of, type_option
 from mrcore.kernels.values.value import read_time
-from mrcore.plan.logical_types import evaluate
-from mrcore.plan.nodes import Table
-from mrcore.plan.properties import schema_of
-from mrcore.plan.schemas import NO_COLUMNS, SORT_KEY_END
+from mrcore.plan.logical_types import apply, literal_in, value_of
+from mrcore.plan.schemas import NO_COLUMNS
+from mrcore.plan.text_numbers import NULL, column_value, name_of, with_sort_key
 from mrcore.plan.text_samples import (
     ColumnSample,
     are_uniform,
@@ -43,21 +41,22 @@ from mrcore.plan.text_samples import (
     first_text_in,
     is_time,
     offset_of,
-    origins_of,
     sample_of,
     sorts_as_text,
+    sources_of,
     spelling_of,
     spellings_in,
-    text_columns,
 )
+from mrcore.plan.text_types import SORT_KEY_END
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Container, Mapping, Sequence
+    from collections.abc import Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.formats.row_form import Column
-    from mrcore.plan.nodes import Node
+    from mrcore.plan.logical_types import Value
+    from mrcore.plan.nodes import Node, Table
 
 _NANOSECONDS = r"[.,]\d{7}"
 _FULL_DATE = r"\d{4}(?:[-/.]\d\d?[-/.]\d|\d{4}T\d)"
@@ -68,6 +67,7 @@ _RETURNS_TIME = (
     "dt.to_datetime", "dt.truncate", "dt.round", "dt.offset_by", "dt.month_start", "dt.month_end", "dt.from_epoch",
     "dt.in_zone",
 )  # fmt: skip
+_LOCAL_TIME = r":\d\d[\d.,]* ?([-+]\d\d|[ECMP][SD]T)"
 
 
 def with_formats(table: Table, formats: Mapping[str, str], declared_columns: Sequence[Column] = ()) -> Table:
@@ -102,16 +102,25 @@ def detected_format(rows: Node, name: str) -> str:
     Raises:
         UsageError: the sampled values fit several orders.
     """
-    return _checked_date_order(name, sample_of(origins_of(rows, name)), "format='ORDER'")
+    return _checked_date_order(name, sample_of(sources_of(column_value(rows, name))), "format='ORDER'")
 
 
-def time_of_text(value: Expression, kind: str, form: str) -> Call:
-    """Returns the call that parses text as a ``date`` or ``timestamp``, with the format ``form`` unless it is empty."""
-    return Call(f"parse_{kind}", (value, Lit(form))) if form else Call(f"to_{kind}", (value,))
+def time_of_text(value: Value, kind: str, form: str) -> Value:
+    """Returns text parsed as a ``date`` or ``timestamp``, with the format ``form`` unless it is empty."""
+    return apply(f"parse_{kind}", value, form) if form else apply(f"to_{kind}", value)
 
 
-def as_time(rows: Node, name: str) -> Call | None:
-    """Returns the call that parses a text column of times for sorting, or None if the column is sorted as text.
+def _comparable(rows: Node, value: Value, kind: str, order: str) -> Value:
+    """Returns text parsed for comparisons, in which ``infinity`` and times out of range are the ends of time.
+
+    A stream keeps the steps that it began with, in which such values are null.
+    """
+    is_stream = not rows.is_bounded or (value.logical.text is not None and value.logical.text.is_of_stream)
+    return time_of_text(value, kind, order) if is_stream else apply(f"clamped_{kind}", value, order)
+
+
+def as_time(rows: Node, value: Value) -> Value | None:
+    """Returns a text of times parsed for sorting, or None if it is sorted as text.
 
     Times that would sort wrongly as text are still left unparsed, with a note, in three cases:
 
@@ -119,11 +128,10 @@ def as_time(rows: Node, name: str) -> Call | None:
     - they are not in ISO 8601, and the column also has values that are not times;
     - the input is a stream, which must keep the steps that it started with.
     """
-    sample = _sample_of_times(rows, name)
-    if sample is None:
+    sample = times_of(rows, value)
+    if sample is None or (sample.is_iso and are_uniform(spellings_in(value) - {""})):
         return None
-    if sample.is_iso and are_uniform(spellings_in(rows, name) - {""}):
-        return None
+    name = name_of(value)
     if not _knows_date_order(sample, name):
         return None
     if (sample.others and not sample.is_iso) or not rows.is_bounded:
@@ -136,27 +144,28 @@ def as_time(rows: Node, name: str) -> Call | None:
             )
         _note_once(sample, f"column {name!r} has times such as {sample.first!r}, which are compared as text: {remedy}")
         return None
-    return _parse_column(sample, name)
+    return _parsed(rows, value, sample)
 
 
-def sort_key(rows: Node, name: str) -> Expression | None:
-    """Returns the expression that sorts a text column chronologically, or None if it is sorted as text."""
-    sample = _sample_of_times(rows, name) if rows.is_bounded else None
+def sort_key(rows: Node, value: Value) -> Value | None:
+    """Returns the key that sorts text chronologically, or None if it is sorted as text."""
+    sample = times_of(rows, value) if rows.is_bounded else None
     if sample is None or not sample.is_iso:
-        return as_time(rows, name)
-    if not sample.has_clock and are_uniform(spellings_in(rows, name) - {""}):
-        return None
-    # Normalize all times to one spelling, and let other values sort among them as text. Parsing drops nanoseconds, so
-    # in that case append the original text.
-    has_nanoseconds = any(re.search(_NANOSECONDS, spelling) for spelling in sorted(spellings_in(rows, name)))
-    key = sortable_text(rows, name) if has_nanoseconds else None
+        return as_time(rows, value)
+    # Normalize all times to one spelling, and let other values sort among them as text.
+    if not sample.has_clock and are_uniform(spellings_in(value) - {""}):
+        is_known = _may_be_codes(sample) or all(column.in_path for _, column in sources_of(value))
+        return None if is_known else apply("time_sort_text", value)
+    # Parsing drops nanoseconds, so in that case append the original text.
+    has_nanoseconds = any(re.search(_NANOSECONDS, spelling) for spelling in sorted(spellings_in(value)))
+    key = sortable_times(rows, value) if has_nanoseconds else None
     if key is None:
-        key = Call("to_text", (_parse_column(sample, name),))
-    return Call("choose", (Call("is_null", (key,)), Col(name), key))
+        key = apply("to_text", _parsed(rows, value, sample))
+    return apply("choose", apply("is_null", key), value, key)
 
 
-def sortable_text(rows: Node, name: str, *, in_any_spelling: bool = False) -> Expression | None:
-    """Returns an expression that prefixes ISO 8601 strings with a chronological sort key; None for other columns.
+def sortable_times(rows: Node, value: Value, *, in_any_spelling: bool = False) -> Value | None:
+    """Returns ISO 8601 strings prefixed with a chronological sort key, or None for other text.
 
     This lets min and max return the original string, however the times are spelled. A value that is not a time becomes
     null.
@@ -164,46 +173,30 @@ def sortable_text(rows: Node, name: str, *, in_any_spelling: bool = False) -> Ex
     Args:
         in_any_spelling: also accept times that are not in ISO 8601, if their day/month order is known.
     """
-    sample = _sample_of_times(rows, name) if rows.is_bounded else None
-    if sample is None or not (sample.is_iso or (in_any_spelling and _knows_date_order(sample, name))):
+    sample = times_of(rows, value) if rows.is_bounded else None
+    if sample is None or not (sample.is_iso or (in_any_spelling and _knows_date_order(sample, name_of(value)))):
         return None
-    if any(table.cut for table, _ in origins_of(rows, name)):  # a view merges these extremes with those of its stream
+    if any(table.cut for table, _ in sources_of(value)):  # a view merges these extremes with those of its stream
         return None
-    if _may_be_codes(sample) and are_uniform(spellings_in(rows, name) - {""}):
-        is_before_digits = Call("less", (Col(name), Lit("0")))
-        begins_with_digit = Call("and", (Call("not", (is_before_digits,)), Call("less", (Col(name), Lit(":")))))
-        key = Call("choose", (begins_with_digit, Col(name), Lit(None)))
-    else:
-        key = Call("to_text", (_parse_column(sample, name),))
-    return _with_sort_key(Col(name), key)
+    if _may_be_codes(sample) and are_uniform(spellings_in(value) - {""}):
+        begins_with_digit = apply("and", apply("not", apply("less", value, "0")), apply("less", value, ":"))
+        return with_sort_key(value, apply("choose", begins_with_digit, value, NULL))
+    return with_sort_key(value, apply("to_text", _parsed(rows, value, sample)))
 
 
-def _with_sort_key(text: Expression, key: Expression) -> Call:
-    """Returns the concatenation of ``key``, ``SORT_KEY_END`` and ``text``."""
-    return Call(CONCAT, (Call(CONCAT, (key, Lit(SORT_KEY_END))), text))
-
-
-def original_text(sortable: Expression) -> Call:
-    """Returns the expression that strips the sort key added by :func:`sortable_text`."""
-    return Call("split_part", (sortable, Lit(SORT_KEY_END), Lit(2)))
-
-
-def _sample_of_times(rows: Node, name: str) -> ColumnSample | None:
-    """Returns the sample of a column inferred as text if most of its values are times, otherwise None."""
-    return _sample_of_origins(origins_of(rows, name))
-
-
-def _sample_of_origins(origins: Sequence[tuple[Table, Column]]) -> ColumnSample | None:
-    """Returns the sample of these source columns if they were inferred as text and mostly hold times, else None."""
-    if not origins or not all(column.guessed for _, column in origins):
+def times_of(rows: Node, value: Value) -> ColumnSample | None:
+    """Returns the sample of text whose type was inferred if most of its values are times, otherwise None."""
+    sources = sources_of(value)
+    is_column = isinstance(value.expression, Col)
+    if not sources or not all(column.guessed for _, column in sources) or not (is_column or rows.is_bounded):
         return None
-    first = first_text_in(*origins[0])
+    first = first_text_in(*sources[0])
     if first is not None and not is_time(first):
         return None
-    sample = sample_of(origins)
+    sample = sample_of(sources)
     if sample.common + sample.numeric <= sample.others:
         return None
-    if sample.others and _may_be_codes(sample):
+    if (sample.others or not is_column) and _may_be_codes(sample):
         return None
     # Bare years among dates, and versions such as 2024.01.15.1, sort correctly only as text.
     are_timestamps = sample.has_clock and re.match(_ISO_DATE, sample.first)
@@ -230,248 +223,234 @@ def _knows_date_order(sample: ColumnSample, name: str) -> bool:
     return True
 
 
-def _parse_column(sample: ColumnSample, name: str) -> Call:
-    """Returns the call that parses column ``name`` as times, and prints a note unless they are in ISO 8601."""
+def _parsed(rows: Node, value: Value, sample: ColumnSample) -> Value:
+    """Returns text parsed for comparisons, and prints a note unless its times are in ISO 8601."""
     if sample.is_iso:  # values beyond the sample may have a time of day
-        return time_of_text(Col(name), "timestamp", "")
+        return _comparable(rows, value, "timestamp", "")
     order_hint = f", with the {ORDERS[sample.order]} first as in {sample.shown[-1]!r}" if sample.order else ""
     _note_once(
-        sample, f"column {name!r} is compared as {sample.kind}s{order_hint}: {sample.option('string')} compares text"
+        sample,
+        f"column {name_of(value)!r} is compared as {sample.kind}s{order_hint}: {sample.option('string')} compares text",
     )
-    return time_of_text(Col(name), sample.kind, sample.order)
+    return _comparable(rows, value, sample.kind, sample.order)
 
 
 def begins_with_time(rows: Node, name: str) -> bool:
     """Whether one of the first values of a column that was inferred as text is a date or a timestamp."""
-    first = first_text(rows, name)
+    first = first_text(column_value(rows, name))
     return bool(first) and is_time(first)
 
 
-def fit_times(rows: Node, expression: Expression, text_names: Container[str]) -> Expression:
-    """Returns the expression with text columns parsed in their detected format where it converts or compares times.
+def as_type_of(rows: Node, text: Value, other: Value) -> Value | None:
+    """Returns times in text parsed to the type of ``other``, or None unless that is a type of times that fits them."""
+    sample = times_of(rows, text) if other.type in TIMES else None
+    if sample is None or (other.type == "date" and sample.has_clock) or not _knows_date_order(sample, name_of(text)):
+        return None
+    return _comparable(rows, text, other.type, sample.order)
 
-    Args:
-        text_names: the names of the text columns in the expression.
+
+def fit_times(rows: Node, operation: str, arguments: Sequence[Value]) -> Value | None:
+    """Returns a call that converts or compares text as times in their detected format, or None if it needs no change.
 
     Raises:
         UsageError: the day/month order of a column is ambiguous.
     """
-    replacements: list[Call] = []
-
-    def is_text(operand: Expression) -> bool:
-        return isinstance(operand, Col) and operand.name in text_names
-
-    def of_call(call: Call, arguments: list[Expression]) -> Expression:
-        first = arguments[0]
-        replacement = None
-        if call.operation in _TAKES_TIME and isinstance(first, Col) and is_text(first):
-            if form := detected_format(rows, first.name):
-                replacement = time_of_text(first, "date" if call.operation == "to_date" else "timestamp", form)
-                replacement = Call(call.operation, (replacement,)) if call.operation in TIME_PARTS else replacement
-        elif call.operation.startswith("dt.") and isinstance(first, Col) and is_text(first):
-            replacement = _with_order(rows, call.operation, first, arguments[1:])
-        elif call.operation in ("less", "equal") and any(map(is_text, arguments)):
-            replacement = _coerce_comparison(
-                rows, call.operation, arguments, [is_text(operand) for operand in arguments]
-            )
-        elif call.operation in ("less", "equal") and rows.is_bounded:
-            replacement = _coerce_choice_comparison(rows, call.operation, arguments)
-        elif call.operation in ("math.least", "math.greatest") and rows.is_bounded:
-            replacement = _extreme_of_two(rows, call.operation, *arguments)
-        elif call.operation == IS_IN and isinstance(first, Col) and is_text(first):
-            replacement = _coerce_is_in(rows, first, arguments[1])
-        if replacement is not None:
-            replacements.append(replacement)
-        return replacement or Call(call.operation, tuple(arguments))
-
-    coerced = fold(expression, lambda leaf: leaf, of_call)
-    return compact(coerced) if replacements else expression
-
-
-def _with_order(rows: Node, operation: str, text: Col, options: Sequence[Expression]) -> Call | None:
-    """Returns a ``dt`` call that parses its text column in the detected day/month order, or None if none is needed."""
-    parses = operation in ("dt.to_datetime", "dt.to_date")
-    if operation in ("dt.from_epoch", "dt.of_digits") or (parses and options[0] != Lit("")):
+    first, *options = arguments
+    if operation in ("less", "equal"):
+        return _coerce_comparison(rows, operation, arguments)
+    if operation in ("choose", "math.least", "math.greatest") and rows.is_bounded:
+        *condition, left, right = arguments
+        parsed = as_type_of(rows, left, right), as_type_of(rows, right, left)
+        if any(parsed):  # as in a choice between a column and its maximum
+            return apply(operation, *condition, parsed[0] or left, parsed[1] or right)
+        return None if condition else _extreme_of_two(rows, operation, left, right)
+    if not _is_text(rows, first):
         return None
-    if not (form := detected_format(rows, text.name)):
+    if operation == IS_IN:
+        return _coerce_is_in(rows, first, options[0])
+    parses = operation in ("dt.to_datetime", "dt.to_date")
+    is_time_function = operation.startswith("dt.") and operation not in ("dt.from_epoch", "dt.of_digits")
+    if not (is_time_function or operation in _TAKES_TIME) or (parses and literal_in(options[0]) != ""):
+        return None
+    if not (order := _order_of(rows, first)):
         return None
     if parses:
-        return Call(operation, (text, Lit(form), *options[1:]))
-    return Call(operation, (time_of_text(text, "timestamp", form), *options))
+        return apply(operation, first, order, *options[1:])
+    times = time_of_text(first, "date" if operation == "to_date" else "timestamp", order)
+    return times if operation in ("to_date", "to_timestamp") else apply(operation, times, *options)
 
 
-def _coerce_comparison(
-    rows: Node, operation: str, sides: Sequence[Expression], are_texts: Sequence[bool]
-) -> Call | None:
-    """Rewrites a comparison involving a text column to compare times. Returns None if it needs no change."""
-    column, other = sides if are_texts[0] else sides[::-1]
-    assert isinstance(column, Col)
+def _is_text(rows: Node, value: Value) -> bool:
+    """Whether a value is text that may hold times. A stream looks for times only in columns."""
+    is_column = isinstance(value.expression, Col)
+    return value.type == "string" and (is_column or (rows.is_bounded and bool(sources_of(value))))
+
+
+def _order_of(rows: Node, text: Value) -> str:
+    """Returns the day/month order of text, or "". Only for a column is an ambiguous order an error."""
+    if isinstance(text.expression, Col):
+        return detected_format(rows, text.expression.name)
+    sample = sample_of(sources_of(text))
+    return _checked_date_order(name_of(text), sample, "") if sample.order else ""
+
+
+def _coerce_comparison(rows: Node, operation: str, sides: Sequence[Value]) -> Value | None:
+    """Rewrites a comparison involving text to compare times. Returns None if it needs no change."""
+    is_first = _is_text(rows, sides[0])
+    text, other = sides if is_first else sides[::-1]
+    if not _is_text(rows, text):
+        return None
     is_typed = _is_typed_time(rows, other)
-    if isinstance(other, Lit) and not other.kind and isinstance(other.value, str):
-        times = _times_for_literals(rows, column.name, [other.value], is_equality=operation == "equal")
+    if other.type == "string" and isinstance(other.expression, Lit):
+        literal = str(other.expression.value)
+        times = _times_for_literals(rows, text, [literal], is_equality=operation == "equal")
         if times is None:
             return None
-        other = _time_literal(other.value, column.name, times, is_stream=not rows.is_bounded)
+        other = _time_literal(literal, name_of(text), times, is_stream=not rows.is_bounded)
     else:
-        sample = _sample_of_times(rows, column.name) if is_typed or all(are_texts) else None
-        if sample is None or (
-            isinstance(other, Col) and not is_typed and _compares_as_text(rows, operation, column, other)
-        ):
+        sample = times_of(rows, text) if is_typed or _is_text(rows, other) else None
+        if sample is None or (not is_typed and _compares_as_text(rows, operation, text, other)):
             return None
-        if not _knows_date_order(sample, column.name):
+        if not _knows_date_order(sample, name_of(text)):
             return None
-        times = _parse_column(sample, column.name)
-        if isinstance(other, Col) and not is_typed:
-            return _compared_columns(rows, operation, column, times, other)
-    comparison = Call(operation, (times, other) if are_texts[0] else (other, times))
-    return Call("and", (comparison, _is_time_or_null(times))) if operation == "equal" and not is_typed else comparison
+        times = _parsed(rows, text, sample)
+        if not is_typed:
+            return _compared_texts(rows, operation, text, times, other)
+        if isinstance(other.expression, Lit):
+            _note_offsets(text, sample)
+    comparison = apply(operation, times, other) if is_first else apply(operation, other, times)
+    is_guarded = operation == "equal" and not is_typed
+    return apply("and", comparison, _is_time_or_null(times, text)) if is_guarded else comparison
 
 
-def _compared_columns(rows: Node, operation: str, left: Col, left_times: Call, right: Col) -> Call:
-    """Returns a comparison of two text columns as times, falling back to their text where parsing cannot decide."""
-    times = (left_times, time_of_text(right, "timestamp", detected_format(rows, right.name)))
+def _is_typed_time(rows: Node, value: Value) -> bool:
+    """Whether a value is a date or a timestamp. A stream considers only the calls that it has always considered."""
+    if rows.is_bounded or not isinstance(call := value.expression, Call):
+        return value.type in TIMES
+    return call.operation.partition("_")[2] in TIMES or call.operation in _RETURNS_TIME
+
+
+def _compared_texts(rows: Node, operation: str, left: Value, left_times: Value, right: Value) -> Value:
+    """Returns a comparison of two texts as times, falling back to their text where parsing cannot decide."""
+    times = (left_times, _comparable(rows, right, "timestamp", _order_of(rows, right)))
     if operation == "equal":  # equal markers such as NA match each other, but no time
-        return Call("choose", (Call("equal", times), Lit(True), Call("equal", (left, right))))
-    if _have_nanoseconds(rows, left.name, right.name):
-        return Call("choose", (Call("equal", times), Call("less", (left, right)), Call("less", times)))
-    return Call("less", times)
+        return apply("choose", apply("equal", *times), True, apply("equal", left, right))
+    if _have_nanoseconds(left, right):
+        return apply("choose", apply("equal", *times), apply("less", left, right), apply("less", *times))
+    return apply("less", *times)
 
 
-def _have_nanoseconds(rows: Node, left: str, right: str) -> bool:
-    """Whether two time columns have nanoseconds, which parsing drops, in spellings that can be compared as text."""
-    left_time, right_time = [sample_of(origins_of(rows, name)).first for name in (left, right)]
+def _have_nanoseconds(left: Value, right: Value) -> bool:
+    """Whether two texts of times have nanoseconds, which parsing drops, in spellings that can be compared as text."""
+    left_time, right_time = [sample_of(sources_of(value)).first for value in (left, right)]
     return re.search(_NANOSECONDS, left_time) is not None and _have_one_form(left_time, right_time)
 
 
-def _coerce_choice_comparison(rows: Node, operation: str, sides: Sequence[Expression]) -> Call | None:
-    """Rewrites a comparison of a time literal with a ``when`` or ``coalesce`` of text columns to compare times.
+def _extreme_of_two(rows: Node, operation: str, left: Value, right: Value) -> Value | None:
+    """Returns the earlier or later of two time strings, or None if an operand is not a time."""
+    samples = [times_of(rows, value) for value in (left, right)]
+    samples = [sample if sample is not None and not _may_be_codes(sample) else None for sample in samples]
+    keyed = []
+    for value, sample, other_sample in zip((left, right), samples, samples[::-1], strict=True):
+        call = value.expression
+        if sample is None and other_sample is not None and isinstance(call, Lit) and is_time(str(call.value)):
+            order = other_sample.order or _only_order_of(str(call.value))
+        elif sample is not None and _knows_date_order(sample, name_of(value)):
+            order = sample.order
+        else:
+            return None
+        if value.type != "string":
+            return None
+        if isinstance(call, Call) and call.operation == "split_part":  # the extreme of many columns keeps its sort key
+            keyed.append(value._replace(expression=call.arguments[0]))
+        else:
+            keyed.append(with_sort_key(value, apply("to_text", _comparable(rows, value, "timestamp", order))))
+    return apply("split_part", apply(operation, *keyed), SORT_KEY_END, 2)
 
-    Returns None if the comparison has another form.
-    """
-    is_first = not isinstance(sides[0], Lit)
-    choice, literal = sides if is_first else sides[::-1]
-    if not isinstance(choice, Call) or not isinstance(literal, Lit):
+
+def _coerce_is_in(rows: Node, text: Value, values: Value) -> Value | None:
+    """Rewrites ``is_in`` on text to compare times. Returns None if it needs no change."""
+    sample = times_of(rows, text)
+    if sample is None and rows.is_bounded:  # avoids decoding a long list
         return None
-    is_time_in_text = isinstance(literal.value, str) and not literal.kind and is_time(literal.value)
-    if not (is_time_in_text or literal.kind in TIMES) or (times := _times_of_texts(rows, choice)) is None:
-        return None
-    if is_time_in_text:
-        literal = _read_literal(str(literal.value), show(choice), times)
-    return Call(operation, (times, literal) if is_first else (literal, times))
-
-
-def _extreme_of_two(rows: Node, operation: str, left: Expression, right: Expression) -> Call | None:
-    """Returns an expression for the earlier or later of two time strings, or None if an operand is not a time."""
-    # The left operand may be a nested minimum or maximum of many columns, so it is examined last and keeps its sort
-    # key.
-    right_key = _sortable_value(rows, right, other_operand=left)
-    left_key = None if right_key is None else _sortable_value(rows, left, other_operand=right)
-    if left_key is None or right_key is None:
-        return None
-    return original_text(Call(operation, (left_key, right_key)))
-
-
-def _sortable_value(rows: Node, value: Expression, other_operand: Expression) -> Expression | None:
-    """Returns a time string expression prefixed with a chronological sort key, or None for other values.
-
-    A literal qualifies only if ``other_operand`` is a column of times.
-    """
-    if isinstance(value, Call) and value.operation == "split_part" and value.arguments[1] == Lit(SORT_KEY_END):
-        return value.arguments[0]
-    times = _times_of_texts(rows, value)
-    is_time_in_text = isinstance(value, Lit) and not value.kind and is_time(str(value.value))
-    if isinstance(value, Lit) and is_time_in_text and (other_times := _times_of_texts(rows, other_operand)) is not None:
-        times = time_of_text(value, "timestamp", _order_of_literal(str(value.value), other_times))
-    return None if times is None else _with_sort_key(value, Call("to_text", (times,)))
-
-
-def _times_of_texts(rows: Node, texts: Expression) -> Call | None:
-    """Returns the call that parses a text column of times, or a choice among such columns; None for other values."""
-    value = evaluate(schema_of(rows) or NO_COLUMNS, texts)
-    origins = text_columns(value.lineage.origins) if value.type == "string" else []
-    sample = _sample_of_origins(origins)
-    if sample is None or _may_be_codes(sample) or not _knows_date_order(sample, origins[0][1].name):
-        return None
-    return time_of_text(texts, "timestamp", sample.order)
-
-
-def _coerce_is_in(rows: Node, column: Col, values: Expression) -> Call | None:
-    """Rewrites ``is_in`` on a text column to compare times. Returns None if it needs no change."""
-    if _sample_of_times(rows, column.name) is None and rows.is_bounded:  # avoids decoding a long list
-        return None
-    literals = literals_of(values)
+    literals = literals_of(values.expression)
     texts = [literal.value for literal in literals if isinstance(literal.value, str) and not literal.kind]
     are_times = all(literal.kind in TIMES or literal.value is None for literal in literals)
     if len(texts) < len(literals) and not are_times:
         return None
-    times = _times_for_literals(rows, column.name, texts, is_equality=True)
+    times = _times_for_literals(rows, text, texts, is_equality=True)
     if times is None:
         return None
-    if any(read_time("timestamp", text.encode(errors="replace"), b"") is None for text in texts):
+    if any(read_time("timestamp", literal.encode(errors="replace"), b"") is None for literal in texts):
         if not rows.is_bounded:  # see as_compared_before()
             return None
-        literals = [_read_literal(text, column.name, times) for text in texts]
-        values = set_of([[literal.value, literal.kind] for literal in literals])
-    return Call("and", (Call(IS_IN, (times, values)), _is_time_or_null(times)))
+        literals = [_read_literal(literal, name_of(text), times) for literal in texts]
+        values = value_of(NO_COLUMNS, set_of([[literal.value, literal.kind] for literal in literals]))
+    return apply("and", apply(IS_IN, times, values), _is_time_or_null(times, text))
 
 
-def _is_typed_time(rows: Node, value: Expression) -> bool:
-    """Whether an expression has the type date or timestamp, as opposed to holding times as text."""
-    if isinstance(value, Call):
-        return value.operation.partition("_")[2] in TIMES or value.operation in _RETURNS_TIME
-    if isinstance(value, Lit):
-        return value.kind in TIMES
-    column = _column_of(rows, value.name)
-    return column is not None and column.type in TIMES
-
-
-def _compares_as_text(rows: Node, operation: str, times: Col, other: Col) -> bool:
-    """Whether a text column of times is compared with another text column without parsing either."""
-    sample = _sample_of_times(rows, other.name)
-    if sample is None or (operation == "equal" and _have_nanoseconds(rows, times.name, other.name)):
+def _compares_as_text(rows: Node, operation: str, times: Value, other: Value) -> bool:
+    """Whether a text of times is compared with another text without parsing either."""
+    other_sample = times_of(rows, other)
+    if other_sample is None or (operation == "equal" and _have_nanoseconds(times, other)):
         return True
-    spellings = (spellings_in(rows, times.name) | spellings_in(rows, other.name)) - {""}
-    return (operation == "equal" or _may_be_codes(sample)) and are_uniform(spellings)
+    spellings = (spellings_in(times) | spellings_in(other)) - {""}
+    return (operation == "equal" or _may_be_codes(other_sample)) and are_uniform(spellings)
 
 
-def _times_for_literals(rows: Node, name: str, texts: Sequence[str], *, is_equality: bool) -> Call | None:
-    """Returns the call that parses a text column for comparison with string literals, or None to compare as text."""
+def _times_for_literals(rows: Node, value: Value, texts: Sequence[str], *, is_equality: bool) -> Value | None:
+    """Returns text parsed for comparison with string literals, or None to compare it as text."""
     if not all(map(is_time, texts)):
         return None
-    sample = _sample_of_times(rows, name)
-    origins = origins_of(rows, name)
+    name = name_of(value)
+    sample = times_of(rows, value)
+    sources = sources_of(value)
     if sample is None:
         # A stream must have the same steps at every start, even if its input is empty then.
-        is_inferred = bool(origins) and all(column.guessed for _, column in origins)
+        is_inferred = bool(sources) and all(column.guessed for _, column in sources)
         are_iso = all(re.match(_FULL_DATE, text) for text in texts)
-        if is_inferred and are_iso and not first_text(rows, name) and not sample_of(origins).others:
-            return time_of_text(Col(name), "timestamp", "")
-        if are_iso and re.match(_FULL_DATE, first := first_text(rows, name)):
+        if is_inferred and are_iso and not first_text(value) and not sample_of(sources).others:
+            return _comparable(rows, value, "timestamp", "")
+        if are_iso and re.match(_FULL_DATE, first := first_text(value)):
             remedy = f"col({name!r}).timestamp(format=...) reads the values as times"
-            other = sample_of(origins).other or first
+            other = sample_of(sources).other or first
             text = f"column {name!r} is compared as text, because {other!r} is not a time in a known spelling: {remedy}"
-            _note_once(sample_of(origins), text)
+            _note_once(sample_of(sources), text)
         return None
     if sample.is_iso:
         if all(re.search(_NANOSECONDS, text) and _have_one_form(text, sample.first) for text in texts) and texts:
             return None  # parsing would drop the nanoseconds
         # All values of a partition column are known, and a text comparison lets an object store list fewer objects.
-        is_known = all(column.in_path for _, column in origins) or _may_be_codes(sample)
-        spellings = spellings_in(rows, name) if is_known else set()
+        is_known = all(column.in_path for _, column in sources) or _may_be_codes(sample)
+        spellings = spellings_in(value) if is_known else set()
         if spellings and are_uniform(spellings | set(map(spelling_of, texts))):
             return None
     elif is_equality and sample.numeric and not sample.order and not any(map(sorts_as_text, texts)):
         return None  # equal strings are equal times in any day/month order
     if not _knows_date_order(sample, name):
         return None
-    if offset_of(sample.first).strip("+-0") and not all(map(offset_of, texts)):
-        _note_once(
-            sample,
-            f"column {name!r} has times with an offset, such as {sample.first!r}, but is compared with a time that "
-            "has no offset and counts as UTC: add an offset to that time, or compare text with "
-            f"{sample.option('string')}",
-        )
-    return _parse_column(sample, name)
+    if not texts or not all(map(offset_of, texts)):
+        _note_offsets(value, sample)
+    return _parsed(rows, value, sample)
+
+
+def _note_offsets(value: Value, sample: ColumnSample) -> None:
+    """Prints a note if times that are compared with a literal without an offset are local times."""
+    if not sample.has_clock:
+        return
+    is_local = re.search(_LOCAL_TIME, sample.first) is not None
+    if not is_local and not any(re.search(_LOCAL_TIME, spelling) for spelling in sorted(spellings_in(value))):
+        return
+    name = name_of(value)
+    remedy = f"col({name!r}).timestamp().dt.convert_time_zone(ZONE).dt.date()"
+    if sample.is_iso:
+        remedy = f"the text, with {sample.option('string')}"
+    _note_once(
+        sample,
+        f"column {name!r} has times with an offset{f', such as {sample.first!r}' if is_local else ''}, but is compared "
+        "with a time that has no offset and counts as UTC: add an offset to that time; to filter on the local day, "
+        f"compare {remedy}",
+    )
 
 
 def _have_one_form(time: str, other: str) -> bool:
@@ -480,21 +459,21 @@ def _have_one_form(time: str, other: str) -> bool:
     return spelling_of(time[:size]) == spelling_of(other[:size]) and offset_of(time) == offset_of(other)
 
 
-def _time_literal(text: str, name: str, times: Call, *, is_stream: bool) -> Expression:
-    """Returns the expression for a string literal that is compared with the parsed column ``times``.
+def _time_literal(text: str, name: str, times: Value, *, is_stream: bool) -> Value:
+    """Returns a string literal as it is compared with the parsed text ``times``.
 
     A batch job parses the literal now. A stream keeps the original string in its step.
     """
     literal = _read_literal(text, name, times)
     if not is_stream:
-        return literal
+        return value_of(NO_COLUMNS, literal)
     if read_time("timestamp", text.encode(), b"") is not None:
-        return Lit(text)  # converted later, when the expression is typed
-    return time_of_text(Lit(text), literal.kind, _order_of_literal(text, times))
+        return value_of(NO_COLUMNS, Lit(text))  # converted later, when the expression is typed
+    return time_of_text(value_of(NO_COLUMNS, Lit(text)), literal.kind, _order_of_literal(text, times))
 
 
-def _read_literal(text: str, name: str, times: Call) -> Lit:
-    """Parses a string into a time literal, in the day/month order of the parsed column ``times``."""
+def _read_literal(text: str, name: str, times: Value) -> Lit:
+    """Parses a string into a time literal, in the day/month order of the parsed text ``times``."""
     data = text.encode(errors="replace")
     order = _order_of_literal(text, times).encode()
     time = read_time("date", data, order) or read_time("timestamp", data, order)
@@ -503,18 +482,22 @@ def _read_literal(text: str, name: str, times: Call) -> Lit:
     return literal
 
 
-def _order_of_literal(text: str, times: Call) -> str:
-    """Returns the day/month order of the parsed column, or else the only order that fits ``text``, or ""."""
-    for argument in times.arguments[1:]:
-        if isinstance(argument, Lit):
-            return str(argument.value)
+def _order_of_literal(text: str, times: Value) -> str:
+    """Returns the day/month order of the parsed text ``times``, or else the only order that fits ``text``, or ""."""
+    assert isinstance(times.expression, Call)
+    orders = [str(order.value) for order in times.expression.arguments[1:] if isinstance(order, Lit)]
+    return "".join(orders) or _only_order_of(text)
+
+
+def _only_order_of(text: str) -> str:
+    """Returns the day/month order of a date if only one fits, otherwise ""."""
     orders = orders_of(text)
     return orders[0] if len(orders) == 1 else ""
 
 
-def _is_time_or_null(times: Call) -> Call:
+def _is_time_or_null(times: Value, text: Value) -> Value:
     """Returns a guard that makes an equality false, instead of null, when the text does not parse as a time."""
-    return Call("or", (Call("not", (Call("is_null", (times,)),)), Call("is_null", times.arguments[:1])))
+    return apply("or", apply("not", apply("is_null", times)), apply("is_null", text))
 
 
 def as_compared_before(expression: Expression, steps: str) -> Expression:
@@ -535,12 +518,14 @@ def as_compared_before(expression: Expression, steps: str) -> Expression:
         plain: Expression = rebuilt
         if call.operation in ("less", "equal", IS_IN):
             plain = Call(call.operation, tuple(map(text_of, arguments)))
-        elif call.operation == "choose" and arguments[1:] == [Lit(True), arguments[0]]:  # see _compared_columns()
+        elif call.operation == "choose" and arguments[1:] == [Lit(True), arguments[0]]:  # see _compared_texts()
             plain = arguments[0]
-        elif call.operation == "choose" and arguments[1] == arguments[2]:  # from _compared_columns(), with nanoseconds
+        elif call.operation == "choose" and arguments[1] == arguments[2]:  # from _compared_texts(), with nanoseconds
             plain = arguments[1]
         elif call.operation == "and" and isinstance(test := call.arguments[0], Call):
-            guards = [_is_time_or_null(side) for side in test.arguments if isinstance(side, Call)]
+            parses = [side for side in test.arguments if isinstance(side, Call)]
+            operands = [[NULL._replace(expression=part) for part in (side, side.arguments[0])] for side in parses]
+            guards = [_is_time_or_null(*pair).expression for pair in operands]
             if call.arguments[1] in guards:
                 plain = arguments[0]
         if plain != rebuilt and show(rebuilt, SHOWN_WHOLE) not in steps and show(plain, SHOWN_WHOLE) in steps:
@@ -548,11 +533,6 @@ def as_compared_before(expression: Expression, steps: str) -> Expression:
         return rebuilt
 
     return compact(fold(expression, lambda leaf: leaf, of_call))
-
-
-def _column_of(rows: Node, name: str) -> Column | None:
-    schema = schema_of(rows)
-    return None if schema is None else schema.get(name)
 
 
 def _checked_date_order(name: str, sample: ColumnSample, option: str) -> str:

@@ -11,7 +11,7 @@ import shlex
 from mrcore.engine.expr.expressions import SET, Lit, literals_of, show
 from mrcore.plan.nodes import cached_in_nodes
 from mrcore.plan.text_numbers import note_once
-from mrcore.plan.text_samples import FILES_MAX, first_text_in, first_texts_of_files, text_columns
+from mrcore.plan.text_samples import first_text_in, first_texts_of_files, sources_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -79,8 +79,7 @@ def check_columns(rows: Node, columns: Sequence[Value], *, all_files: bool) -> N
 
 def _guessed_columns(values: Value, *, all_files: bool) -> list[tuple[Table, Column]]:
     """Returns the source text columns of ``values``, except those that the user declared as text."""
-    origins = values.lineage.origins[:FILES_MAX] if all_files else [values.lineage.first]
-    return [(table, column) for table, column in text_columns(origins) if column.guessed]
+    return [(table, column) for table, column in sources_of(values)[: None if all_files else 1] if column.guessed]
 
 
 def _spellings_in(table: Table, column: Column, *, all_files: bool) -> dict[str, str]:

@@ -10,10 +10,7 @@ from msgspec.structs import replace
 from mrcore.engine.expr.expressions import STRICT_PARSES, Call
 from mrcore.formats.row_form import NUMBERS, Column
 from mrcore.plan.nodes import Apply, RowBatches, Select, walk
-from mrcore.plan.properties import schema_of
-from mrcore.plan.schemas import NO_COLUMNS
-from mrcore.plan.sparse_columns import output_types_of_all_rows, with_later_numbers
-from mrcore.plan.text_numbers import note_once, output_type_of, without_separators
+from mrcore.plan.text_numbers import column_value, note_once, numbers_in, without_separators
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -33,28 +30,30 @@ def with_numbers(
         keys: the columns that identify rows in the output. They stay text, because null cannot identify a row.
         is_delivered: the program receives rows while the job is still running.
     """
-    schema = schema_of(rows) or NO_COLUMNS
-    typed_columns = []
-    parse_calls: dict[str, Call] = {}
-    sparse = with_later_numbers(schema, [column.name for column in columns])
-    output_types = {column.name: output_type_of(schema, column.name) for column in columns}
-    numeric_names = [name for name, kind in output_types.items() if kind in NUMBERS and name not in keys]
-    if numeric_names and (is_delivered or any(isinstance(node, Apply | RowBatches) for node in walk(rows))):
+    values = {column.name: column_value(rows, column.name) for column in columns}
+    numbers = numbers_in(rows, values)
+    parsed = {name: text for name, text in numbers.items() if text.output_type in NUMBERS and name not in keys}
+    if parsed and (is_delivered or any(isinstance(node, Apply | RowBatches) for node in walk(rows))):
         # Such a job is not restarted after a value of the wrong type, so read ahead; see
         # mrcore.runtime.schema_mismatch.
-        output_types |= output_types_of_all_rows(schema, numeric_names)
+        numbers = {name: text for name, text in numbers.items() if name not in parsed}
+        numbers |= numbers_in(rows, {name: values[name] for name in parsed}, reads_all=True)
+    typed_columns = []
+    parse_calls: dict[str, Call] = {}
     for column in columns:
-        if column.name in sparse:
-            column = replace(sparse[column.name], arrow=column.arrow)
-        kind = output_types[column.name]
-        if kind in NUMBERS and column.name not in keys:
-            parse_calls[column.name] = Call(f"strict_{kind}", (without_separators(column),))
-            typed_columns.append(Column(column.name, kind, arrow=column.arrow))
+        text = numbers.get(column.name)
+        if text is None or text.keeps_text:
+            typed_columns.append(replace(column, output_type=""))
+        elif text.output_type in NUMBERS and column.name not in keys:
+            plain_text = without_separators(values[column.name], text).expression
+            parse_calls[column.name] = Call(f"strict_{text.output_type}", (plain_text,))
+            typed_columns.append(Column(column.name, text.output_type, arrow=column.arrow))
         else:
-            typed_columns.append(replace(column, output_type=kind if kind == "string" else ""))
+            output_type = "string" if text.output_type == "string" else ""
+            typed_columns.append(replace(text.describe(column), output_type=output_type))
     if not parse_calls:
         return rows, tuple(typed_columns)
-    _note_parsed_columns(rows, [sparse.get(name) or schema[name] for name in parse_calls])
+    _note_parsed_columns(rows, list(parse_calls), numbers[next(iter(parse_calls))].markers)
     return Select(rows, tuple(parse_calls.items()), keeps=True), tuple(typed_columns)
 
 
@@ -71,18 +70,17 @@ def is_output_step(node: Node) -> bool:
     )
 
 
-def _note_parsed_columns(rows: Node, columns: Sequence[Column]) -> None:
-    """Prints a note that these text columns are written as numbers."""
+def _note_parsed_columns(rows: Node, parsed_names: Sequence[str], markers: Sequence[str]) -> None:
+    """Prints a note that these text columns are written as numbers. ``markers`` are those of the first."""
     from mrcore.formats.schemas.time_formats import type_option
 
-    first, *others = columns
-    names = ", ".join([column.name for column in others[:_NAMES_SHOWN]])
+    first, *others = parsed_names
+    names = ", ".join(others[:_NAMES_SHOWN])
     if len(others) > _NAMES_SHOWN:
         names += ", ..."
     likewise = f" (likewise {names})" if others else ""
-    nulls = f", with null for {first.markers[0]!r}" if first.markers else ""
+    nulls = f", with null for {markers[0]!r}" if markers else ""
     note_once(
         rows,
-        f"column {first.name!r} is written as numbers{nulls}{likewise}: "
-        f"{type_option(first.name, 'string', '')} keeps the text",
+        f"column {first!r} is written as numbers{nulls}{likewise}: {type_option(first, 'string', '')} keeps the text",
     )

@@ -148,10 +148,9 @@ def test_a_partition_column_keeps_its_numbers_and_markers(trips, tmp_path, form)
     assert values(rows.filter(mr.col("delay") == "NA"), "trip") == [2]
 
 
-def test_a_note_says_that_a_choice_among_codes_is_compared_as_text(trips, capsys):
+def test_a_choice_among_codes_is_compared_as_numbers_and_keeps_its_text(trips):
     rows = mr.read_csv(trips).select(code=mr.when(mr.col("trip") > 0).then(mr.col("phone")))
-    assert values(rows.select(mr.col("code").max()), "code") == ["NA"]
-    assert "column 'code' has numbers, but is compared as text" in capsys.readouterr().err
+    assert values(rows.select(mr.col("code").max()), "code") == ["+49"]
     assert values(rows.select(mr.col("code").cast(float).max()), "code") == [49]
 
 

@@ -30,6 +30,7 @@ from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.sort_keys import fit_order
 from mrcore.plan.text_numbers import (
     PARSED,
+    column_value,
     fit_aggregates,
     note_float_keys,
     why_text_in,
@@ -400,7 +401,7 @@ class Grouped(Generic[DatasetT]):
         needing_numbers = value_columns if method in ("sum", "mean", "median") else []
         if non_numeric := [column.name for column in needing_numbers if not is_summable(self._plan, column)]:
             remedy = f"write agg(mr.col(mr.Int64, mr.Float64).{method}())"
-            if reason := why_text_in(self._plan, non_numeric[0]):
+            if reason := why_text_in(self._plan, column_value(self._plan, non_numeric[0])):
                 remedy = f"{reason}; or {remedy}"
             raise UsageError(f"{method}() needs numbers, and column {non_numeric[0]!r} is not numeric: {remedy}")
         rows = self._make(self._plan)
@@ -520,7 +521,7 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
                     f"type {_as_floats(column)}"
                 )
             if types is not None and row_aggregate.definition.takes == "numbers" and types[column] not in _NUMERIC:
-                remedy = why_text_in(plan, column) or "convert it with cast(float)"
+                remedy = why_text_in(plan, column_value(plan, column)) or "convert it with cast(float)"
                 if types[column] in ("date", "timestamp"):
                     remedy = "dt.epoch() converts times to numbers"
                 raise type_error(

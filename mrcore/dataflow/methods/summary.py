@@ -11,9 +11,8 @@ from mrcore.dataflow.methods.row_methods import NUMBERS, column, new_name
 from mrcore.engine.expr.expressions import TIMES
 from mrcore.errors import UsageError
 from mrcore.plan.nodes import Items, Node
-from mrcore.plan.properties import columns_of, schema_of
-from mrcore.plan.schemas import NO_COLUMNS
-from mrcore.plan.sparse_columns import with_later_numbers
+from mrcore.plan.properties import columns_of
+from mrcore.plan.text_numbers import column_value, numbers_in, numbers_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -66,8 +65,8 @@ def described_columns(rows: Dataset[Any]) -> list[Column]:
     This includes sparse columns, whose first numbers come after the rows that schema inference sampled.
     """
     columns = columns_of(rows.plan) or ()
-    sparse = with_later_numbers(schema_of(rows.plan) or NO_COLUMNS, [field.name for field in columns])
-    return [sparse.get(field.name, field) for field in columns]
+    numbers = numbers_in(rows.plan, {field.name: column_value(rows.plan, field.name) for field in columns})
+    return [numbers[field.name].describe(field) if field.name in numbers else field for field in columns]
 
 
 def is_number(field: Column) -> bool:
@@ -77,7 +76,9 @@ def is_number(field: Column) -> bool:
 
 def is_summable(plan: Node, field: Column) -> bool:
     """Whether sum, mean and median apply to a column: it holds numbers, durations or bools."""
-    return is_number(field) or is_timedelta(plan, field.name) or has_truth_values(plan, field.name)
+    if is_number(field) or is_timedelta(plan, field.name) or has_truth_values(plan, field.name):
+        return True
+    return numbers_of(plan, column_value(plan, field.name)) is not None
 
 
 def _statistics(field: Column, quantiles: dict[str, float]) -> dict[str, Expr]:

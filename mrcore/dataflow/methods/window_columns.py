@@ -25,14 +25,20 @@ from mrcore.dataflow.expr.selection import is_bool
 from mrcore.dataflow.methods.operand_columns import OperandColumns, as_timestamps, parsed_times
 from mrcore.dataflow.methods.row_methods import column, with_parsed_numbers
 from mrcore.engine.analytic.steps import Over, SingleJoin, SortKey, WindowFunction
-from mrcore.engine.expr.expressions import TIMES, Col
+from mrcore.engine.expr.expressions import TIMES, Col, compact
 from mrcore.errors import UsageError, type_error
-from mrcore.formats.row_form import WIDE_TYPES
+from mrcore.formats.row_form import NUMBERS, WIDE_TYPES
 from mrcore.plan import nodes
-from mrcore.plan.logical_types import value_of
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
-from mrcore.plan.text_numbers import check_order
+from mrcore.plan.text_numbers import (
+    as_number,
+    column_value,
+    numbers_of,
+    original_text,
+    sortable_numbers,
+    without_markers,
+)
 from mrcore.windowing.times import parse_period, show_period
 
 TYPE_CHECKING = False
@@ -42,6 +48,7 @@ if TYPE_CHECKING:
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.expr.placeholders import OrderKey
     from mrcore.engine.expr.expressions import Expression, Lit
+    from mrcore.plan.logical_types import Value
 
     Rows = Dataset[Any]
     Keys = tuple[str, ...]
@@ -168,6 +175,12 @@ class _WindowPlanner:
             order = self._sort_keys(window.order) if method == "row_number" else ()
             return self._add(keys, replace(function, function="len" if method == "len" else "cum_count", order=order))
         argument = operands.column_for(with_parsed_numbers(operands.rows.plan, window.arguments[0]))
+        text = column_value(operands.rows.plan, argument)
+        numbers = None if method == "shift" else numbers_of(operands.rows.plan, text)
+        if numbers is not None and method.endswith(("min", "max")) and numbers.output_type in NUMBERS:
+            argument = self._planned_column(as_number(operands.rows.plan, text, numbers))
+        elif numbers is not None and numbers.markers:
+            argument = self._planned_column(without_markers(operands.rows.plan, text, numbers))
         if method.startswith("rank"):
             return self._add(keys, self._rank(function, argument, window))
         if options.period is None:
@@ -175,14 +188,17 @@ class _WindowPlanner:
         else:
             function = self._with_time_frame(function, window)
         if method.endswith(("min", "max")) and operands.field(argument).column.type == "string":
-            from mrcore.plan.text_times import original_text, sortable_text
+            from mrcore.plan.text_notes import note_text_order
+            from mrcore.plan.text_times import sortable_times
 
-            check_order(operands.rows.plan, value_of(schema_of(operands.rows.plan) or NO_COLUMNS, Col(argument)))
-            if (texts := sortable_text(operands.rows.plan, argument, in_any_spelling=True)) is not None:
-                extremes = self._add(
-                    keys, replace(function, argument=operands.column_for(Expr(texts), is_planned=True))
-                )
+            rows = operands.rows.plan
+            keyed = (
+                sortable_numbers(rows, text, numbers) if numbers else sortable_times(rows, text, in_any_spelling=True)
+            )
+            if keyed is not None:
+                extremes = self._add(keys, replace(function, argument=self._planned_column(keyed)))
                 return Expr(original_text(extremes.unresolved))
+            note_text_order(rows, text)
         is_timedelta = self._is_timedelta(argument)
         values = self._as_number(argument)
         if method.endswith(("sum", "mean")):
@@ -190,6 +206,10 @@ class _WindowPlanner:
         else:
             result = self._add(keys, replace(function, argument=operands.column_for(values)))
         return call("dt.from_microseconds", result) if is_timedelta and method != "cum_count" else result
+
+    def _planned_column(self, value: Value) -> str:
+        """Returns the name of a temporary column for a value whose text is already coerced."""
+        return self._operands.column_for(Expr(compact(value.expression)), is_planned=True)
 
     def _rank(self, function: WindowFunction, argument: str, window: Ordered) -> WindowFunction:
         """Returns the rank function, sorted by the ranked values, and for ordinal ranks then by ``order_by``."""

@@ -6,7 +6,7 @@ import datetime
 from typing import Any
 
 from mrcore.base.findings import Kind, example_of, report
-from mrcore.kernels.values.value import read_time
+from mrcore.kernels.values.value import read_clamped_time, read_time
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -23,6 +23,7 @@ _FAILURES = {
     "to_text": (_NOT_CONVERTED, "are not UTF-8 became null", ""),
     "extract": ("values_not_matched", "do not match {} became null", ""),
     **dict.fromkeys(("to_date", "to_timestamp", "year", "month", "day", "hour", "minute", "second"), _TIME),
+    **dict.fromkeys(("clamped_date", "clamped_timestamp"), _TIME),
     **dict.fromkeys(
         ("parse_date", "parse_timestamp"), (_NOT_CONVERTED, _NO_TIMES + " in the format {} became null", "")
     ),
@@ -83,14 +84,19 @@ def report_failures(kind: Kind, count: int, first: object, row: object = None) -
     report(kind, count, lambda: example_of(first), row)
 
 
-def parser_of(kind: str) -> Callable[[Any, str], Any]:
-    """Returns a function ``(value, format)`` that parses a ``date`` or a ``timestamp``."""
+def parser_of(kind: str, *, clamps: bool = False) -> Callable[[Any, str], Any]:
+    """Returns a function ``(value, format)`` that parses a ``date`` or a ``timestamp``.
+
+    Args:
+        clamps: ``infinity`` and times that are out of range give the first or the last value of the type.
+    """
+    read = read_clamped_time if clamps else read_time
     read_type = "day" if kind == "date" else kind
 
     def parse(value: Any, form: str) -> Any:
         if isinstance(value, datetime.date):  # possible in untyped rows
             value = value.isoformat()
             form = ""
-        return read_time(read_type, str(value).encode(errors="replace"), form.encode())
+        return read(read_type, str(value).encode(errors="replace"), form.encode())
 
     return parse

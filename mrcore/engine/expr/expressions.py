@@ -20,6 +20,7 @@ import importlib
 import math
 import operator
 import re
+import struct
 from decimal import ROUND_FLOOR, Context, Decimal, localcontext
 from typing import Any, TypeVar
 
@@ -366,6 +367,19 @@ def _time_converter(kind: str) -> Callable[[Any], Any]:
     return convert
 
 
+def _time_sort_text(text: str) -> str:
+    """Returns a time in ISO 8601, without the time of day at midnight. Other text is returned unchanged."""
+    time = _time_converter("timestamp")(text)
+    return text if time is None else time.isoformat().removesuffix("T00:00:00")
+
+
+def _float_sort_text(value: float) -> str:
+    """Returns 16 hexadecimal digits that sort as the floats do, with NaN last."""
+    bits = int.from_bytes(struct.pack(">d", value), "big")
+    all_ones = (1 << 64) - 1
+    return f"{all_ones if math.isnan(value) else bits ^ all_ones if value < 0 else bits | 1 << 63:016x}"
+
+
 def _part_of_time(name: str) -> Callable[[Any], int | None]:
     """Returns a function that extracts a field, such as ``year``, from a date, a timestamp or a string."""
     to_timestamp = _time_converter("timestamp")
@@ -539,6 +553,9 @@ OPERATIONS = _Operations(
         "to_date": Operation(("time",), "date", _time_converter("date")),
         "to_timestamp": Operation(("time",), "timestamp", _time_converter("timestamp")),
         **{f"parse_{kind}": Operation(("plain", "string"), kind, parser_of(kind)) for kind in TIMES},
+        **{f"clamped_{kind}": Operation(("string", "string"), kind, parser_of(kind, clamps=True)) for kind in TIMES},
+        "time_sort_text": Operation(("string",), "string", _time_sort_text),
+        "float_sort_text": Operation(("float",), "string", _float_sort_text),
         "days_after": Operation(("date", "int"), "date", _days_after, "+"),
         "days_between": Operation(("date", "date"), "int", lambda a, b: (a - b).days, "-"),
         "seconds_between": Operation(("timestamp", "timestamp"), "float", _seconds_between, "-"),
@@ -552,6 +569,7 @@ OPERATIONS = _Operations(
             ("string", "string", "string"), "string", lambda text, old, new: text.replace(old, new) if old else text
         ),
         "to_text": Operation(("same",), "string", _to_text),
+        "number_text": Operation(("number",), "string", _to_text),  # the planner still treats the text as a number
         "to_binary": Operation(("string",), "binary", str.encode),
         "to_int": Operation(("plain",), "int", _to_int),
         "round": Operation(("number", "int"), "number", _round),

@@ -265,10 +265,11 @@ def _range_of(expression: Expression, kinds: Mapping[str, Range]) -> Range:
         return Range(value, value, has_nulls=False, has_values=value is not None)
     if isinstance(expression, Col):
         return kinds.get(expression.name, Range())
-    if expression.operation in ("to_float", "to_timestamp"):
+    is_iso_time = expression.operation == "clamped_timestamp" and expression.arguments[1] == Lit("")
+    if is_iso_time or expression.operation in ("to_float", "to_timestamp"):
         operand = _range_of(expression.arguments[0], kinds)
         convert = OPERATIONS[expression.operation].compute
-        if isinstance(operand.least, bytes) and expression.operation == "to_timestamp":
+        if isinstance(operand.least, bytes) and expression.operation != "to_float":
             return _range_of_times(operand)
         if operand.least is None or isinstance(operand.least, bytes):
             return Range() if operand.has_values else operand

@@ -9,6 +9,7 @@ cdef extern from "expr/mr_convert.h" nogil:
         MR_UPPER
         MR_REPLACE
         MR_TO_TEXT
+        MR_SORT_TEXT
         MR_TO_INT
         MR_READ_FLOAT
         MR_ROUND
@@ -66,6 +67,7 @@ cdef extern from "expr/mr_compute.h" nogil:
         MR_PARSE
         MR_CALL
         MR_PARSE_STRICT
+        MR_CLAMPED_TIME
     ctypedef struct mr_function:
         mr_status (*call)(
             void *, mr_column *, const mr_column *, const mr_column *, const mr_column *, size_t, mr_arena *

@@ -79,6 +79,8 @@ _register(_c.MR_TO_TIME, "to_date", "string", *TIMES)
 _register(_c.MR_TO_TIME, "to_timestamp", "string", *TIMES)
 _register(_c.MR_TO_TIME, "parse_date", "string")
 _register(_c.MR_TO_TIME, "parse_timestamp", "string")
+_register(_c.MR_CLAMPED_TIME, "clamped_date", "string")
+_register(_c.MR_CLAMPED_TIME, "clamped_timestamp", "string")
 _register(_c.MR_ADD_INT, "days_after", "int")
 _register(_c.MR_SUBTRACT_INT, "days_between", "date")
 _register(_c.MR_SECONDS, "seconds_between", "timestamp")
@@ -89,6 +91,9 @@ _register(_c.MR_UPPER, "upper", "string")
 _register(_c.MR_REPLACE, "replace", "string")
 _register(_c.MR_TO_TEXT, "to_text", "bool", "int", "float", *TIMES, *DECIMALS, "binary")
 _register(_c.MR_TO_TEXT, "to_binary", "string")
+_register(_c.MR_TO_TEXT, "number_text", "int", "float")
+_register(_c.MR_SORT_TEXT, "time_sort_text", "string")
+_register(_c.MR_SORT_TEXT, "float_sort_text", "float")
 _register(_c.MR_TO_INT, "to_int", "bool", "float", "string", *DECIMALS)
 _register(_c.MR_READ_FLOAT, "to_float", "string")
 _register(_c.MR_ROUND, "round", "int")
@@ -112,7 +117,7 @@ cdef bint is_worth_caching(const _c.mr_step *step, _c.mr_type argument) noexcept
     cdef uint32_t operation = step.operation
     if operation == _c.MR_CALL:
         return (<Function>step.function.state).is_cached
-    if operation == _c.MR_TO_TIME:
+    if operation in (_c.MR_TO_TIME, _c.MR_CLAMPED_TIME):
         return _c.mr_type_is_text(argument)
     return (
         operation >= _c.MR_SPLIT_PART or _c.MR_LENGTH <= operation <= _c.MR_SECOND

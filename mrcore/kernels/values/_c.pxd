@@ -31,6 +31,7 @@ cdef extern from "values/mr_value.h" nogil:
     ctypedef enum mr_time_kind:
         MR_TIME_TIMESTAMP
     mr_status mr_time_parse(const uint8_t *at, size_t len, const char *format, mr_time_kind kind, int64_t *value)
+    mr_status mr_time_parse_clamped(const uint8_t *at, size_t len, char first, mr_time_kind kind, int64_t *value)
     mr_status mr_time_parse_common(const uint8_t *at, size_t len, char first, mr_time_kind kind, int64_t *value)
 
 cdef extern from "values/mr_ordered.h" nogil:

@@ -155,6 +155,19 @@ def read_time(str kind not None, bytes text not None, bytes form not None):
     return object_of(_c.MR_TYPE_TIMESTAMP if kind == "timestamp" else _c.MR_TYPE_DATE, value)
 
 
+def read_clamped_time(str kind not None, bytes text not None, bytes order not None):
+    """Parses a time like :func:`read_time` with a day/month order, but clamps it to the years 1 to 9999.
+
+    ``infinity`` and ``-infinity`` give the last and the first value of the type.
+    """
+    cdef int64_t value = 0
+    cdef _c.mr_time_kind time_kind = <_c.mr_time_kind><int>("timestamp", "date", "day").index(kind)
+    cdef const uint8_t *data = <const uint8_t *><const char *>text
+    if _c.mr_time_parse_clamped(data, len(text), (<const char *>order)[0], time_kind, &value):
+        return None
+    return object_of(_c.MR_TYPE_TIMESTAMP if kind == "timestamp" else _c.MR_TYPE_DATE, value)
+
+
 def dicts_of(tuple names not None, list columns not None):
     """Returns rows as a list of dicts, given the list of each column's values."""
     cdef Py_ssize_t row, column

@@ -1,0 +1,154 @@
+"""Prints notes where text is ordered or matched as text, although it may hold numbers or times."""
+
+from __future__ import annotations
+
+import re
+import shlex
+
+from mrcore.errors import UsageError
+from mrcore.formats.discovery.paths import options_of
+from mrcore.formats.row_form import JsonLines
+from mrcore.formats.schemas.time_formats import type_option
+from mrcore.plan.nodes import first_source
+from mrcore.plan.properties import schema_of
+from mrcore.plan.schemas import NO_COLUMNS
+from mrcore.plan.text_numbers import check_order, name_of, note_once, numbers_of, why_text_in
+from mrcore.plan.text_samples import (
+    are_uniform,
+    first_text,
+    offset_of,
+    sample_of,
+    sources_of,
+    spelling_of,
+    spellings_in,
+)
+from mrcore.plan.text_times import times_of
+from mrcore.plan.text_types import derived
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.plan.logical_types import Value
+    from mrcore.plan.nodes import Node
+
+_NUMBER = r"-?(0|[1-9]\d{0,14})(\.\d+)?"
+_TIME_OF_DAY = r"(?i)\d\d?:\d\d(:\d\d)?(\.\d+)?( ?[AP]M)?"
+
+
+def note_text_order(rows: Node, value: Value) -> None:
+    """Prints a note if a column is, or may be, ordered as text although its file contains numbers or times of day.
+
+    Raises:
+        UsageError: the column was numeric in the sample, and only a later value turned it into text.
+    """
+    check_order(rows, value)
+    if value.type not in ("string", ""):
+        return
+    name = name_of(value)
+    for table, source in sources_of(value):
+        if source.name in options_of(table.paths).former_numbers:
+            raise UsageError(
+                f"column {name!r} has text among its numbers: state its type, or mark that text as missing with --null"
+            )
+    text = value.logical.text
+    sources = [column for _, column in text.sources] if text else []
+    first_column = (schema_of(first_source(rows)) or NO_COLUMNS).get(name)
+    if reason := why_text_in(rows, value):
+        note_once(rows, f"column {name!r} is compared as text, because {reason}")
+    elif re.fullmatch(_NUMBER, first_value := first_text(value, JsonLines)):
+        note_once(
+            rows,
+            f"column {name!r} has numbers in quotes, such as {first_value!r}, which are compared as text: --type "
+            f"{shlex.quote(f'{name}=float')} reads them as numbers; add --null for missing-value markers such as NA",
+        )
+    elif sources and all(column.numbers for column in sources):
+        note_once(
+            rows,
+            f"column {name!r} has numbers, but is compared as text because it is the result of an earlier step: "
+            "add cast(float)",
+        )
+    elif not sources and first_column is not None and first_column.numbers and first_column.markers:
+        marker = first_column.markers[0]
+        note_once(
+            rows,
+            f"column {name!r} has {marker!r} among its numbers, and is compared as text after a conversion to text: "
+            f"--null={shlex.quote(marker)} (nulls={[marker]}) reads the column as numbers",
+        )
+    else:
+        note_times_of_day(rows, [value])
+
+
+def note_times_of_day(rows: Node, operands: Sequence[Value], literals: Sequence[str] = ()) -> None:
+    """Prints a note if the operands hold times of day whose text is not in chronological order, such as 9:05."""
+    for value in operands:
+        if (time := re.fullmatch(_TIME_OF_DAY, first_text(value))) is None:
+            continue
+        spellings = set(map(spelling_of, literals)).union(*map(spellings_in, operands)) - {""}
+        if time[3] or len({spelling.find(":") for spelling in spellings}) > 1:
+            seconds = (":%S" if time[1] else "") + (".%f" if time[2] else "")
+            form = f"%I:%M{seconds}{time[3][:-2]}%p" if time[3] else f"%H:%M{seconds}"
+            note_once(
+                rows,
+                f"column {name_of(value)!r} has times of day such as {time[0]!r}, which are compared as text: "
+                f"{sample_of(sources_of(value)).option('timestamp', form)} reads them as times",
+            )
+        return
+
+
+def note_list_order(rows: Node, lists: Value) -> None:
+    """Prints a note if the elements of lists are ordered as text, although they hold numbers or times."""
+    elements = lists._replace(type="string", logical=lists.logical.with_text(derived(lists.logical.text, -1)))
+    sample = times_of(rows, elements)
+    are_times = sample is not None and not (sample.is_iso and are_uniform(spellings_in(elements) - {""}))
+    if are_times or numbers_of(rows, elements) is not None:
+        note_once(
+            rows,
+            f"the lists of {name_of(lists)!r} have {'times' if are_times else 'numbers'}, which are compared as text: "
+            f"apply {'timestamp()' if are_times else 'cast(float)'} before collecting them",
+        )
+
+
+def note_key_spellings(rows: Node, keys: Sequence[Value]) -> None:
+    """Prints a note if two text keys of a join hold numbers or times that are, or may be, spelled differently."""
+    left, right = [sources_of(key) for key in keys]
+    if not left or not right or left == right:
+        return
+    kind = _kind_of_unlike_numbers(rows, keys) or _kind_of_unlike_times(rows, keys)
+    if not kind:
+        return
+    examples = " and ".join([repr(text) for text in dict.fromkeys(map(first_text, keys)) if text])
+    names = dict.fromkeys([left[0][1].name, right[0][1].name])
+    options = " and ".join([type_option(name, kind, "") for name in names])
+    note_once(
+        rows,
+        f"keys of {' and '.join(map(repr, names))} are joined by their text{examples and f', such as {examples}'}, so "
+        f"equal {'numbers' if kind in ('int', 'float') else 'times'} in two spellings do not match: read both inputs "
+        f"with {options}{', and --null for markers such as NA' if kind in ('int', 'float') else ''}",
+    )
+
+
+def _kind_of_unlike_numbers(rows: Node, keys: Sequence[Value]) -> str:
+    """Returns the common type of two keys of numeric text whose spellings may differ, otherwise ""."""
+    left, right = [numbers_of(rows, key) for key in keys]
+    if left is None or right is None:  # numbers with leading zeros are plain text
+        has_zeros = any(re.fullmatch(r"0\d+", marker) for key in keys for marker in sources_of(key)[0][1].markers)
+        return numbers.type if has_zeros and (numbers := left or right) else ""
+    kind = "int" if left.type == right.type == "int" else "float"
+    are_alike = (left.type, left.separators, left.output_type) == (right.type, right.separators, right.output_type)
+    return "" if are_alike and left.output_type != "float" else kind
+
+
+def _kind_of_unlike_times(rows: Node, keys: Sequence[Value]) -> str:
+    """Returns the common type of two keys of times whose samples are spelled differently, otherwise ""."""
+    left = times_of(rows, keys[0])
+    right = left and times_of(rows, keys[1])
+    if left is None or right is None:
+        return ""
+    # The names of months and weekdays are no part of the spelling.
+    spellings = [{re.sub(r"[A-Za-z]{3,}", "a", text) for text in spellings_in(key) - {""}} for key in keys]
+    have_one_spelling = spellings[0] == spellings[1] if left.is_iso else not spellings[0].isdisjoint(spellings[1])
+    have_one_order = left.order == right.order or not (left.order and right.order)
+    if have_one_spelling and have_one_order and offset_of(left.first) == offset_of(right.first):
+        return ""
+    return "timestamp" if left.has_clock or right.has_clock else "date"
