@@ -15,6 +15,10 @@ ON_REQUEST = ("tests/stores/", "tests/service/browser/")
 """Folders whose tests need servers or a browser. There a missing library is an error."""
 EXCEPTIONS = {
     "tests/compatibility/plans/inputs.py": "only the recording of new answers writes files with DuckDB and Polars",
+    "tests/compatibility/releases/programs/catalog/commands.py": "only `.ci/release programs` runs it",
+    "tests/compatibility/releases/programs/catalog/outputs.py": "only `.ci/release programs` runs it",
+    "tests/compatibility/releases/programs/catalog/run.py": "only `.ci/release programs` runs it",
+    "tests/compatibility/releases/programs/expected.py": "only `.ci/release programs` runs it",
     "tests/compatibility/server_case.py": "only tests with servers use it",
     "tests/dataflow/one_liners/record.py": "a script, which `.ci/release spark` runs",
     "tests/fuzz/against_duckdb.py": "test_against_duckdb.py is skipped before it imports this",
