@@ -26,6 +26,7 @@ _ROWS = 30  # the number of rows used to classify a column
 # The share of values that makes a column one of numbers or times. The rest allows for footnotes and totals.
 _NUMERIC_SHARE_MIN = 0.7
 _PREAMBLE_LINES_MAX = 20  # a longer block of key-value lines counts as a table
+_INT = r"-?\d{1,19}"
 _PLAIN_NUMBER = r"[-+]?(?:\d+(?:\.\d*|,\d\d?)?|\.\d+)(?:[eE][-+]?\d+)?"  # excludes the ambiguous 1,234
 _ESCAPED = r'\\"[^,;|\t\r\n]'  # a backslash and a quote that do not end a field
 _LIKE_VALUE = re.compile(r"[-+]?[.,]?\d[\d.,:/ T+-]*(?:[eE][-+]?\d+|Z)?")  # also ranges, versions and phone numbers
@@ -238,14 +239,51 @@ def are_labels(cells: Sequence[str]) -> bool:
 
 
 def are_outliers(record: Record, rows: Sequence[Record]) -> bool:
-    """Whether the numbers and times of a record are several ascending ints, each far outside the numbers below it."""
+    """Whether the numbers and times of a record are several ascending ints, each far outside the numbers below it.
+
+    The first row of a ranking does not count, although it may exceed the others by far.
+    """
     labels = [*filter(is_number_or_time, record.cells)]
     ints = [float(label) for label in labels if label.removeprefix("-").isdecimal()]
     if len(ints) < max(2, len(labels)) or ints != sorted(set(ints)):
         return False
     columns = zip(record.cells, _columns_below(record, rows, len(rows)), strict=False)
-    are_far = [_is_far(float(cell), values) for cell, values in columns if values and is_number_or_time(cell)]
-    return len(are_far) > 1 and all(are_far)
+    numeric = {cell: values for cell, values in columns if values and is_number_or_time(cell)}
+    are_far = len(numeric) > 1 and all(_is_far(float(cell), values) for cell, values in numeric.items())
+    return are_far and not _leads_ranking([*numeric], [*numeric.values()])
+
+
+def _leads_ranking(cells: Sequence[str], columns: Sequence[Sequence[str]]) -> bool:
+    """Whether ascending ints are the largest row of the columns below them, rather than their names.
+
+    A table with a header may be sorted too, so the ints must also be proportioned like the rows, and unlike names.
+    """
+    below = [[int(value) for value in values if re.fullmatch(_INT, value)] for values in columns]
+    have_ints = all(2 * len(numbers) > len(values) for numbers, values in zip(below, columns, strict=True))
+    if not have_ints or not all(re.fullmatch(_INT, cell) for cell in cells):
+        return False
+    firsts = [*map(int, cells)]
+    is_sorted = any(
+        len(numbers) > 1 and [first, *numbers] == sorted([first, *numbers], reverse=True)
+        for first, numbers in zip(firsts, below, strict=True)
+    )
+    means = [sum(numbers) / len(numbers) for numbers in below]
+    shares = [mean / (first or 1) for first, mean in zip(firsts, means, strict=True)]
+    is_proportioned = means == sorted(set(means)) or max(shares) < 2 * min(shares)
+    are_all_rounded = all(number % 10 == 0 for numbers in (firsts, *below) for number in numbers)
+    return is_sorted and is_proportioned and not _are_statuses(firsts) and (are_all_rounded or not _are_sizes(firsts))
+
+
+def _are_statuses(numbers: Sequence[int]) -> bool:
+    """Whether all numbers are HTTP status codes."""
+    from http import HTTPStatus
+
+    return {*numbers} <= {*HTTPStatus}
+
+
+def _are_sizes(numbers: Sequence[int]) -> bool:
+    """Whether all numbers are multiples of ten or powers of two, like the parameters of a measurement."""
+    return all(number % 10 == 0 or number.bit_count() == 1 for number in numbers)
 
 
 def _is_far(label: float, values: Sequence[str]) -> bool:
