@@ -31,6 +31,8 @@ _COLUMNS_AT_ONCE = 500  # columns per parsing pass; each takes 17 KiB in a batch
 _SAFE_DIGITS = 14  # with fewer digits before the point, a float always holds two decimal places
 _FLOAT_TEXT_BYTES_MAX = 4 << 20  # the most float text that is retained, to find different spellings of one number
 
+_PADDED_MINORS = ("10", "20", "30")  # higher ones are far more often cents than minor versions
+
 
 class Sample:
     """Collects example values from CSV files, and infers the column types from them.
@@ -41,6 +43,8 @@ class Sample:
     Attributes:
         is_whole: whether all rows of all files were sampled.
         kept_as_text: after :meth:`columns`, the numeric columns that parsing would change, each with the reason.
+        possible_versions: after :meth:`columns`, the float columns that may hold versions, each with a value such as
+            3.10.
     """
 
     def __init__(self, names: tuple[str, ...], form: Csv, types: Mapping[str, str]) -> None:
@@ -61,6 +65,7 @@ class Sample:
         self._room = _FLOAT_TEXT_BYTES_MAX
         self.is_whole = True
         self.kept_as_text: dict[str, str] = {}
+        self.possible_versions: dict[str, str] = {}
 
     def read(
         self, text: bytes, header: Header | tuple[str, ...], at: int, *, is_whole: bool, is_cut: bool = False
@@ -188,7 +193,10 @@ class Sample:
         return Column(name, kind, True, markers=tuple(padded[:1]), is_sampled=not self.is_whole or may_grow)
 
     def _loss_of(self, name: str, values: Mapping[str, int], bits: int) -> str:
-        """Explains what parsing a column as floats would lose, or returns an empty string if nothing that matters."""
+        """Explains what parsing a column as floats would lose, or returns an empty string if nothing that matters.
+
+        If the evidence for versions is too weak to keep the text, records the column in ``possible_versions``.
+        """
         for text, kind in values.items():
             if kind & IS_CODE and kind & IS_FLOAT and not text.lstrip().startswith("+"):
                 return f"{text} may be a code rather than a number"
@@ -204,8 +212,12 @@ class Sample:
         if pair := _equal_numbers(numbers):
             return f"{pair[0]} and {pair[1]} would be the same number"
         may_be_version = bits & IS_PADDED and self._separators[name].startswith(".")  # versions never use a comma
-        if may_be_version and (version := _padded_version(name, numbers)):
+        if not may_be_version or any(re.search(r"\.0\d|\.\d{3}|-", text) for text in numbers):
+            return ""
+        if version := _padded_version(name, numbers):
             return f"{version} may be a version"
+        if version := _possible_version(numbers):
+            self.possible_versions[name] = version
         return ""
 
 
@@ -233,8 +245,6 @@ def _padded_version(name: str, numbers: Sequence[str]) -> str:
 
     The evidence is a column name such as ``version``, or a sequence such as 1.9, 1.10.
     """
-    if any(re.search(r"\.0\d|\.\d{3}|-", text) for text in numbers):
-        return ""
     is_named = re.search(r"(?i)(?<!con)(?<!di)(?<!in)version|release(?!d)", name) is not None
     positions = {text: position for position, text in enumerate(numbers)}
     for text, position in positions.items():
@@ -245,6 +255,23 @@ def _padded_version(name: str, numbers: Sequence[str]) -> str:
             is_counted_down = positions.get(f"{major}.11", position) < position or f"{major}.8" in positions
             if positions[f"{major}.9"] < position or is_counted_down:
                 return text
+    return ""
+
+
+def _possible_version(numbers: Sequence[str]) -> str:
+    """Returns a value such as 3.10 that stands beside one such as 3.9 or 3.11, in any order, or an empty string.
+
+    Amounts are written either all with two decimal places or all without trailing zeros, and are rarely a cent apart.
+    """
+    present = set(numbers)
+    one_digit_majors = {text[:-2] for text in numbers if text[-2:-1] == "."}
+    for text in numbers:
+        major, _, minor = text.partition(".")
+        if minor not in _PADDED_MINORS:
+            continue
+        has_neighbor = any(f"{major}.{int(minor) + step}" in present for step in (-1, 1))
+        if has_neighbor or major in one_digit_majors or (minor == "10" and one_digit_majors):
+            return text
     return ""
 
 

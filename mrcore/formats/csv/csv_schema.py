@@ -503,6 +503,14 @@ def _find_columns(
             f"column {name!r} of {show_input(first_path)} is read as text, because {reason}"
             f"{f' (likewise {others})' if others else ''}: --type {shlex.quote(f'{name}=float')} reads it as numbers"
         )
+    if sample.possible_versions:
+        name, version = next(iter(sample.possible_versions.items()))
+        others = ", ".join(list(sample.possible_versions)[1:6])
+        note(
+            f"column {name!r} of {show_input(first_path)} is read as numbers, so {version} is {version[:-1]}"
+            f"{f' (likewise {others})' if others else ''}: if it holds versions, --type "
+            f"{shlex.quote(f'{name}=string')} keeps the text"
+        )
     return columns
 
 

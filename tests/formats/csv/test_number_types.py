@@ -2,6 +2,7 @@
 
 import io
 
+import pytest
 from each import each
 
 import mrcore as mr
@@ -55,3 +56,28 @@ def test_a_word_that_only_contains_version_names_no_version(name):
 )
 def test_numbers_that_a_float_would_change_stay_text(name, texts):
     assert read(name, texts) == texts
+
+
+@pytest.mark.parametrize(
+    ("values", "version"),
+    [
+        ("3.10 3.11 3.9 3.12", "3.10"),
+        ("2.7 3.10", "3.10"),
+        ("3.12 3.10 3.11", "3.10"),
+        ("1.20 1.9 1.18", "1.20"),
+        ("1.29 1.30", "1.30"),
+        ("1.50 2.25", None),
+        ("1.5 2.25", None),
+        ("1.50 2.5 1.7", None),
+        ("3.10 4.20 3.99 7.30", None),
+        ("3.10 3.11 3.05", None),
+        ("1.70 1.71 1.69", None),
+    ],
+)
+def test_floats_that_may_be_versions_get_a_note(tmp_path, capsys, values, version):
+    (path := tmp_path / "a.csv").write_text("python,n\n" + "".join(f"{value},1\n" for value in values.split()))
+    assert mr.read_csv(path).schema["python"] == "float"
+    printed = capsys.readouterr().err
+    assert (f"so {version} is" in printed and "{'python': 'string'}" in printed) if version else not printed
+    mr.read_csv(path, types={"python": float})
+    assert not capsys.readouterr().err
