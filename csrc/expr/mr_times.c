@@ -581,6 +581,9 @@ mr_status mr_times_convert(mr_zone *zone, mr_column *out, const mr_column *a, si
                 choice = MR_ZONE_LATEST;
             if (choice == MR_ZONE_KEEP_OFFSET && (int64_t)(zone->origin_clocks[i] - zone->origins[i]) <= offset)
                 choice = MR_ZONE_LATEST;
+            if (choice == MR_ZONE_KEEP_DATE &&
+                day_of((uint64_t)(time + later_offset - offset)) != day_of((uint64_t)time))
+                choice = MR_ZONE_LATEST;
             if (choice == MR_ZONE_GAP_END)
                 offset = time - next_transition(zone, time - later_offset);
             offset = choice == MR_ZONE_LATEST ? later_offset : offset;

@@ -71,6 +71,7 @@ typedef enum {
     MR_ZONE_LATEST,      /* uses the offset after the transition */
     MR_ZONE_BY_ORIGIN,   /* if ambiguous: the later instant, unless that is after the origin */
     MR_ZONE_KEEP_OFFSET, /* if nonexistent: shifts by the gap's length, to the side with the origin's offset */
+    MR_ZONE_KEEP_DATE,   /* if nonexistent: later by the gap's length, or earlier if that would change the date */
     MR_ZONE_GAP_END      /* if nonexistent: the instant of the transition */
 } mr_zone_choice;
 

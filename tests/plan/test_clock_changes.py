@@ -123,13 +123,24 @@ def test_month_start_and_end_agree_with_polars(zone, method):
     assert values == in_polars(zone, moments, getattr(pl.col("ts").dt, method)())
 
 
-def test_month_start_and_end_resolve_repeated_times_and_refuse_skipped_ones(tmp_path):
+def test_month_start_and_end_resolve_repeated_times():
     repeated = computed(HAVANA, [datetime(2020, 11, 5, 5, 30)], {"start": col("ts").dt.month_start()})
     assert repeated["start"] == [datetime(2020, 11, 1, 5, 30)]
-    rows = stored(tmp_path, [None, datetime(2024, 3, 5), datetime(2024, 3, 5, 1, 30)])
-    with pytest.raises(mr.MrcoreError, match=r"2024-03-05 01:30:00 UTC has its month_end.* apply dt.date\(\) first"):
-        rows.select(col("ts").dt.month_end()).collect(HERE)
-    assert rows.select(col("ts").dt.date().dt.month_end()).collect(HERE)[2]["ts"].day == 31
+
+
+@pytest.mark.parametrize(
+    ("zone", "method", "before", "after"),
+    [
+        (BERLIN, "month_end", datetime(2024, 3, 5, 2, 30), datetime(2024, 3, 31, 3, 30)),
+        ("America/Asuncion", "month_start", datetime(2023, 10, 20), datetime(2023, 10, 1, 1)),
+        (BERLIN, "month_end", datetime(1916, 4, 5, 23, 30), datetime(1916, 4, 30, 22, 30)),  # until midnight
+        ("Pacific/Kiritimati", "month_end", datetime(1994, 12, 5, 9), datetime(1994, 12, 30, 9)),  # a whole day
+    ],
+)
+def test_month_start_and_end_move_a_skipped_time_within_the_month(zone, method, before, after):
+    moment = before.replace(tzinfo=ZoneInfo(zone)).astimezone(UTC).replace(tzinfo=None)
+    (moved,) = computed(zone, [moment], {method: getattr(col("ts").dt, method)()})[method]
+    assert moved == after.replace(tzinfo=ZoneInfo(zone)).astimezone(UTC).replace(tzinfo=None)
 
 
 def test_a_result_out_of_range_names_its_row(tmp_path):

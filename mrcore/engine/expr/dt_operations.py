@@ -96,8 +96,7 @@ def _move_in_zone(input_type: str, zone: str, operation: str, period_text: str) 
         if not period.months and not period.days:
             return recipe
         recipe = recipe._replace(numbers=(period.months, 0, period.days * DAY, period.microseconds))
-    problem = f"UTC has its {method}() at a time that clocks in {zone} skip: apply dt.date() first"
-    return recipe._replace(text=zone.encode(), problem=problem)
+    return recipe._replace(text=zone.encode())
 
 
 def _scaled(result_type: str, old_unit: str, new_unit: str) -> _Recipe:

@@ -22,9 +22,9 @@ cdef extern from "expr/mr_times.h" nogil:
     ctypedef enum mr_time_part:
         pass
     ctypedef enum mr_zone_choice:
-        MR_ZONE_RAISE
         MR_ZONE_BY_ORIGIN
         MR_ZONE_KEEP_OFFSET
+        MR_ZONE_KEEP_DATE
         MR_ZONE_GAP_END
     enum:
         MR_BATCH
@@ -231,8 +231,8 @@ cdef class TimeFunction(Function):
         # Choose how to resolve a result in a gap, that is, a local time that does not exist.
         if truncates:
             back.never = MR_ZONE_GAP_END
-        elif n[1]:  # a day of the month was requested, and either side of the gap may have another date
-            back.never = MR_ZONE_RAISE
+        elif n[1]:  # a day of the month was requested
+            back.never = MR_ZONE_KEEP_DATE
         else:
             back.never = MR_ZONE_KEEP_OFFSET
         # Rounding adds half a period in UTC, because in local time that could jump over the repeated hour.
