@@ -3061,7 +3061,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             0      DE  2025   40.00
             1      FR  2025    7.25
         """
-        return self.to_arrow(executor, plain_types=plain_types).to_pandas()
+        from mrcore.formats.arrow.pandas_frames import pandas_frame
+
+        return pandas_frame(self.to_arrow(executor, plain_types=plain_types))
 
     def to_polars(self, executor: Executor | None = None, *, plain_types: bool = False) -> Any:
         """Runs the job and returns its rows as a ``polars.DataFrame``. It needs Polars and pyarrow.
