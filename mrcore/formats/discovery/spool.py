@@ -23,7 +23,10 @@ if TYPE_CHECKING:
     import io
     from collections.abc import Collection
 
+    from mrcore.storage.inputs.streams import Stream
+
 _PIECE_BYTES = MIB
+_FREE_SPACE_SHARE = 0.25  # the job's intermediate files and its output may need the same disk
 
 
 class Spool:
@@ -122,6 +125,34 @@ class Spool:
             if self._disk_bytes_max is not None and self.disk_bytes > self._disk_bytes_max:
                 problem = f"the copy of a pipe exceeds the disk budget of {show_size(self._disk_bytes_max)}"
                 raise BudgetError(f"{problem}: {shown(name)}: raise --tmp-limit")
+
+
+def copy_in_place(stream: Stream) -> None:
+    """Copies a pipe to a temporary file, from which the stream then continues.
+
+    The copy is incomplete if the pipe exceeds a share of the free space, and missing if there is no writable directory.
+
+    Raises:
+        InputError, DiskFullError: the pipe cannot be read, or the copy cannot be written.
+    """
+    from mrcore.storage.intermediate.workdir import default_tmp
+
+    tmp = default_tmp()
+    if stream.copy is not None or not os.access(tmp, os.W_OK | os.X_OK):
+        return
+    with writing(tmp):
+        space = os.statvfs(tmp)
+        copy = _anonymous_file(tmp)
+    head = stream.head
+    bytes_max = len(head) + int(space.f_bavail * space.f_frsize * _FREE_SPACE_SHARE)
+    block = memoryview(bytearray(_PIECE_BYTES))
+    count = 1
+    while count and copy.tell() <= bytes_max:
+        with reading(stream.path):
+            count = stream.readinto(block)
+        with writing(tmp):
+            write_fully(copy.fileno(), block[:count])
+    stream.continue_from(copy, head, is_complete=not count)
 
 
 def name_of(path: str | bytes) -> bytes:

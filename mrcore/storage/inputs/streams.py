@@ -24,12 +24,16 @@ class Stream:
     Attributes:
         head: the buffered first bytes.
         is_whole: whether reading ahead reached the end of the input.
+        copy: a temporary file with the start of the input, or with all of it, or None.
+        copy_path: the path of that file if it holds the whole input, or empty.
     """
 
     def __init__(self, path: bytes) -> None:
         self.path = path
         self.head = b""
         self.is_whole = False
+        self.copy: io.FileIO | None = None
+        self.copy_path = b""
         with reading(path):
             self._fd = os.dup(standard_input.descriptor()) if path == STDIN else open_above_stdio(path, os.O_RDONLY)
 
@@ -40,7 +44,7 @@ class Stream:
         has_line = not line or b"\n" in self.head
         while not self.is_whole and (size < min_bytes or not has_line):
             with reading(self.path):
-                piece = os.read(self._fd, _PIECE)
+                piece = os.read(self._source(), _PIECE)
             pieces.append(piece)
             size += len(piece)
             has_line = has_line or b"\n" in piece
@@ -54,7 +58,17 @@ class Stream:
             view[:count] = self.head[:count]
             self.head = self.head[count:]
             return count
-        return 0 if self.is_whole else os.readv(self._fd, [view])
+        return 0 if self.is_whole else os.readv(self._source(), [view])
+
+    def continue_from(self, copy: io.FileIO, head: bytes, *, is_complete: bool) -> None:
+        """Puts back all bytes that were read, which are in the file ``copy`` and begin with ``head``.
+
+        The stream takes ownership of the file.
+        """
+        copy.seek(len(head))
+        self.head = head
+        self.copy = copy
+        self.copy_path = b"/proc/%d/fd/%d" % (os.getpid(), copy.fileno()) if is_complete else b""
 
     def is_ready(self, seconds: float) -> bool:
         """Waits up to ``seconds`` for data or the end of the input, and returns whether a read would not block."""
@@ -62,11 +76,19 @@ class Stream:
 
         poll = select.poll()
         poll.register(self._fd, select.POLLIN)
-        return bool(self.head) or self.is_whole or bool(poll.poll(seconds * 1000))
+        return bool(self.head) or self.is_whole or self._source() != self._fd or bool(poll.poll(seconds * 1000))
 
     def close(self) -> None:
-        """Closes the descriptor."""
+        """Closes the descriptor, and removes the copy."""
         os.close(self._fd)
+        if self.copy is not None:
+            self.copy.close()
+
+    def _source(self) -> int:
+        """Returns the descriptor that has the next bytes: that of the copy until its end, and then that of the pipe."""
+        if self.copy is not None and self.copy.tell() < os.fstat(self.copy.fileno()).st_size:
+            return self.copy.fileno()
+        return self._fd
 
 
 _open_pipes: dict[bytes, Stream | None] = {}  # None: a job has taken it
@@ -106,6 +128,11 @@ def get_or_peek_pipe(path: bytes, min_bytes: int = 0) -> Stream:
     if stream is None:
         raise already_read_error(path)
     return stream
+
+
+def open_pipe(path: bytes) -> Stream | None:
+    """Returns the pipe that the planner has opened at a path, unless a job has taken it."""
+    return _open_pipes.get(path)
 
 
 def first_bytes(path: bytes, size: int) -> bytes:
