@@ -88,9 +88,7 @@ def test_a_union_is_converted_only_if_all_its_files_have_numbers(trips):
 def test_leading_zeros_after_the_sample_are_never_lost(shell):
     text = b"zip\nNA\n" + b"12345\n" * 200_000 + b"01234\n"
     done = shell.run("convert", "--to", "arrow", stdin_bytes=text)
-    assert done.status != 0
-    assert b"'01234'" in done.err
-    assert b"--type zip=string" in done.err
+    assert arrow.ipc.open_file(done.out).read_all()["zip"][-1].as_py() == "01234"
 
 
 def test_text_of_other_programs_keeps_sorting_as_text(tmp_path):
