@@ -87,8 +87,8 @@ def types_of(arguments: argparse.Namespace) -> dict[str, str]:
     """Parses the ``--type COLUMN=TYPE`` options into a dict from column name to type."""
     types = {}
     for declaration in arguments.type:
-        name, _, type_name = declaration.rpartition("=")
-        if not name:
+        name, equals_sign, type_name = declaration.rpartition("=")
+        if not equals_sign:
             raise UsageError(f"invalid --type {declaration}: write COLUMN=TYPE, such as amount=float")
         types[name] = type_name
     return types

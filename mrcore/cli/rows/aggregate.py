@@ -165,7 +165,7 @@ def _columns_of(results: dict[str, Any]) -> list[str]:
     columns = []
     for aggregate in results.values():
         function, second_column = identify(aggregate) or ("count", "")
-        if aggregate.column:
+        if aggregate.column is not None:
             columns.append(aggregate.column)
         if AGGREGATES[function].takes_two_columns:
             columns.append(second_column)
@@ -211,21 +211,21 @@ def _parse_aggregate(text: str) -> tuple[str, Any]:
     from mrcore.engine.aggregates.registry import AGGREGATES
 
     name, _, call = text.rpartition("=")
-    function, _, column = call.partition(":")
+    function, colon, column = call.partition(":")
     if function not in AGGREGATES:
         raise _no_aggregate(function, column)
     name = name or call.replace(":", "_")
     definition = AGGREGATES[function]
     if (parameter := definition.argument) is None:
-        if not column and function != "count":
+        if not colon and function != "count":
             raise UsageError(f"{function} needs a column: write {function}:COLUMN")
-        return name, definition.build(column or None)
-    column, _, argument = column.rpartition(":")
+        return name, definition.build(None if function == "count" and not column else column)
+    column, colon, argument = column.rpartition(":")
     try:
         parameter.parse(argument)
     except ValueError:
-        column = ""
-    if not column:
+        colon = ""
+    if not colon:
         raise UsageError(f"{function} needs a column and {parameter.what}: write {function}:COLUMN:{parameter.example}")
     return name, definition.build(column, argument)
 

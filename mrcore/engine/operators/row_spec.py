@@ -38,7 +38,7 @@ class RowAggregate(msgspec.Struct, frozen=True, array_like=True):
     Attributes:
         name: the name of the result column.
         function: a key of :data:`mrcore.engine.aggregates.registry.AGGREGATES`.
-        column: the input column; empty for a ``count`` of rows.
+        column: the input column; empty for a ``count`` of rows. A column whose name is empty is read through a copy.
         argument: the fraction of a quantile, such as ``0.95``; the count of ``top``; or the second column of ``corr``.
         as_cells: whether list results are binary cells rather than JSON; see :mod:`mrcore.plan.rewrite.cells`.
     """

@@ -7,6 +7,7 @@ key that a job does not use never causes an error.
 
 from __future__ import annotations
 
+from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expressions import Col, Lit
 from mrcore.engine.operators.row_spec import RowAggregate
 from mrcore.engine.scan.pruning import may_fail
@@ -34,6 +35,7 @@ from mrcore.plan.nodes import (
 from mrcore.plan.properties import below_native_steps, columns_of
 
 _ALL = "all rows"  # the key of the group
+_UNNAMED = f"{HIDDEN}unnamed"
 
 
 def count_rows(plan: Node, *, skips_bad: bool) -> Node:
@@ -48,8 +50,10 @@ def count_rows(plan: Node, *, skips_bad: bool) -> Node:
         checks_values = skips_bad and not all(isinstance(table.form, Columnar | JsonLines) for table in tables)
         checked_columns = (columns_of(node.input) or ()) if checks_values else ()
         names = [column.name for column in checked_columns if column.type != "json"]
-        keyed_rows = Select(node.input, ((_ALL, Lit(1)), *[(name, Col(name)) for name in names]))
-        counts = [RowAggregate(f"values of {name}", "count", name) for name in names]
+        # An aggregate cannot read a column whose name is empty.
+        inputs = {name or _UNNAMED: Col(name) for name in names}
+        keyed_rows = Select(node.input, ((_ALL, Lit(1)), *inputs.items()))
+        counts = [RowAggregate(f"values of {name}", "count", name) for name in inputs]
         group = GroupBy(keyed_rows, (_ALL,), (RowAggregate("count", "count"), *counts))
         return Total(Apply(group, "flat_map", ColumnOf("count")), number=node.number)
 
