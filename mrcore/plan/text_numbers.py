@@ -552,7 +552,7 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
     new_aggregates = [
         replace(
             aggregate,
-            column=column_for(aggregate, aggregate.column),
+            column=aggregate.column and column_for(aggregate, aggregate.column),
             argument=column_for(aggregate, aggregate.argument)
             if aggregate.definition.takes_two_columns
             else aggregate.argument,

@@ -382,7 +382,7 @@ class _AggregationBuilder:
     def _column_of(self, values: Expr) -> str:
         """Returns the name of the input column that holds ``values``, adding a temporary column if necessary."""
         expression = values.made
-        if isinstance(expression, Col):
+        if isinstance(expression, Col) and expression.name:  # to an aggregate, the empty name means no column
             return expression.name
         key = repr(expression)  # unlike ==, repr() distinguishes 1, 1.0 and True
         if key not in self._names:

@@ -489,6 +489,8 @@ def are_plain_aggregates(plan: Node, results: dict[str, Any]) -> bool:
         for name in (result.column, getattr(result, "other", None)):
             if name is not None and (not isinstance(name, str) or (takes_numbers and has_truth_values(plan, name))):
                 return False
+            if name == "" and name in (schema_of(plan) or [name]):  # the unnamed column must be copied first
+                return False
     return True
 
 

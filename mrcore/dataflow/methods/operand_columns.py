@@ -59,7 +59,8 @@ class OperandColumns:
             is_planned: the planner built the expression, so its text columns must not be coerced again.
         """
         expression = values.unresolved
-        if type(expression) is Col and expression.name in self._columns:
+        # To a window function, the empty name means no column.
+        if type(expression) is Col and expression.name and expression.name in self._columns:
             return expression.name
         identity = repr(expression)  # unlike ==, repr() distinguishes 1, 1.0 and True
         if identity not in self._temporary:
