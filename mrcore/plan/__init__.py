@@ -9,10 +9,10 @@ Start with ``nodes``, which defines the logical plan. The other modules, by topi
 
 - Node properties: ``properties``, ``ordering``, ``digests``, and ``explain``, which prints a plan.
 - Schemas: ``schemas``, ``schema_inference``, ``logical_types``, ``nested_types``, ``json_keys``, ``untyped_scores``,
-  ``widening``.
+  ``list_zones``, ``widening``.
 - Type coercion: ``coercion``, which lists the modules for each kind of conversion.
 - Sources: ``tables``, ``folder_columns``, ``partition_filter``.
-- Input sampling: ``text_samples``, ``columnar_samples``, ``message_samples``, ``sparse_columns``.
+- Input sampling: ``text_samples``, ``columnar_samples``, ``message_samples``, ``sparse_columns``, ``piped_tables``.
 - Row operators: ``joins``, ``unions``, ``analytic``, ``lists``, ``computed_columns``, ``row_batches``, ``row_index``,
   ``partition_wise``.
 - Text: ``text_rows``, ``word_rows``, ``row_lines``, ``key_checks``, ``stop_words``, ``counted_top``.

@@ -228,7 +228,7 @@ def leaf_type(physical: int, width: int, annotation: tuple[Any, ...]) -> FieldTy
         case ("time", _, unit) if physical == (INT32 if unit == "ms" else INT64):
             return FieldType("json", f"time{32 if unit == 'ms' else 64}[{unit}]")
         case ("timestamp", is_utc, unit) if physical == INT64:
-            return FieldType("timestamp", _zoned_name(unit, b"UTC") if is_utc else f"timestamp[{unit}]")
+            return FieldType("timestamp", zoned_name(unit, b"UTC") if is_utc else f"timestamp[{unit}]")
         case ("decimal", scale, precision) if 0 <= scale <= precision and 0 < precision <= _digits(physical, width):
             kind = DECIMALS[scale] if scale < len(DECIMALS) else WIDE_DECIMALS[scale]
             return FieldType(kind, _decimal_name(precision, scale), precision, scale)
@@ -324,7 +324,7 @@ def _refine_with_arrow_field(
     if code == _TIMESTAMP and field_type.kind == "timestamp":
         if annotation[:2] != ("timestamp", True) or not original.zone:
             return field_type
-        return field_type._replace(arrow=_zoned_name(annotation[2], original.zone) if original.zone.isascii() else None)
+        return field_type._replace(arrow=zoned_name(annotation[2], original.zone) if original.zone.isascii() else None)
     if code == _DECIMAL and field_type.precision:
         return field_type if original.size == 128 else field_type._replace(arrow=None)
     if code == _DURATION and field_type.arrow == "int64" and 0 <= original.size < len(UNITS):
@@ -367,7 +367,7 @@ def _decimal_name(precision: int, scale: int) -> str:
     return _name(template, struct.pack("<ii", precision, scale))
 
 
-def _zoned_name(unit: str, zone: bytes) -> str:
+def zoned_name(unit: str, zone: bytes) -> str:
     """Returns the ``Column.arrow`` name of a timestamp type with a time zone."""
     template = f"{_SCHEMA} {_FIELD.format(_TIMESTAMP, 0x1C)} 00000000 08000c00 06000800 08000000"
     return _name(template, struct.pack("<2xhii", UNITS.index(unit), 4, len(zone)) + zone + b"\0")
