@@ -225,7 +225,12 @@ def _of_groups(node: nodes.GroupBy, input_schema: Schema) -> Schema | None:
     columns = Grouping(input_schema.columns + input_schema.inner, node.by, node.aggregates, node.shown).results
     keys = [input_schema.field(column.name)._replace(column=column) for column in columns[: len(node.by)]]
     pairs = zip(node.aggregates, columns[len(node.by) :], strict=True)
-    return Schema([*keys, *[_aggregated_field(input_schema, aggregate, column) for aggregate, column in pairs]])
+    results = [_aggregated_field(input_schema, aggregate, column) for aggregate, column in pairs]
+    if any(field.logical.zone for field in results) and node.is_bounded:  # a stream's files keep one type
+        from mrcore.plan.list_zones import with_zone_in_lists
+
+        results = [*map(with_zone_in_lists, results)]
+    return Schema([*keys, *results])
 
 
 def _aggregated_field(input_schema: Schema, aggregate: RowAggregate, column: Column) -> Field:

@@ -32,7 +32,7 @@ from mrcore.dataflow.methods.row_methods import (
 )
 from mrcore.engine.aggregates.registry import AGGREGATES, identify
 from mrcore.engine.expr.expression_types import type_of
-from mrcore.engine.expr.expressions import Call, Col, Lit, columns_in
+from mrcore.engine.expr.expressions import TIMES, Call, Col, Lit, columns_in
 from mrcore.engine.operators.row_spec import TypesOf
 from mrcore.errors import UsageError
 from mrcore.plan.coercion import fit_expression
@@ -307,6 +307,10 @@ class _AggregationBuilder:
                 return self._primitive("count", is_null.cast(int) if placeholder.arguments[1:] else None)
             case "sum":
                 return self._primitive("sum", values).fill_null(0)
+            case "mean" | "median" if kind in TIMES:
+                from mrcore.dataflow.methods.time_averages import average_time
+
+                return average_time(self._plan, method, values, self._primitive)
             # NaN compares above all numbers, but must be the result only if all values are NaN.
             case "max" if kind == "float":
                 return -self._primitive("min", -values)

@@ -396,9 +396,11 @@ class Grouped(Generic[DatasetT]):
         """Applies the aggregate ``method``, such as ``sum``, to each non-key column."""
         from mrcore.dataflow.expr.expressions import all_columns
         from mrcore.dataflow.methods.summary import is_summable
+        from mrcore.engine.expr.expressions import TIMES
 
         value_columns = [column for column in columns_of(self._plan) or () if column.name not in self._by]
         needing_numbers = value_columns if method in ("sum", "mean", "median") else []
+        needing_numbers = [column for column in needing_numbers if method == "sum" or column.type not in TIMES]
         if non_numeric := [column.name for column in needing_numbers if not is_summable(self._plan, column)]:
             remedy = f"write agg(mr.col(mr.Int64, mr.Float64).{method}())"
             if reason := why_text_in(self._plan, column_value(self._plan, non_numeric[0])):
