@@ -1,5 +1,7 @@
 """Rows that functions make and native code groups: the same as where functions group them."""
 
+from decimal import Decimal
+
 import pytest
 
 import mrcore as mr
@@ -75,3 +77,8 @@ def test_an_aggregate_of_untyped_rows_may_be_the_smallest_int64(tmp_path):
     assert {"k": 1, "least": smallest, "total": smallest} in groups.collect(mr.Inline())
     with pytest.raises(mr.MrcoreError, match="overflowed int64"):
         rows.map(lambda row: row | {"k": 1}).group_by("k").agg(total=mr.sum("v")).collect(mr.Inline())
+
+
+def test_a_remainder_of_decimals_in_untyped_rows_has_the_sign_of_the_divisor():
+    rows = mr.from_items([{"a": -7, "b": Decimal(2)}, {"a": 7, "b": Decimal(-2)}, {"a": Decimal("-7.5"), "b": 2}])
+    assert rows.select(mr.col("a") % mr.col("b")).rows() == [(1,), (-1,), (Decimal("0.5"),)]
