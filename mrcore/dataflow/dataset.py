@@ -2354,7 +2354,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             [{'n': 4, 'total': 67.75}]
         """
         from mrcore.dataflow.methods.grouped import aggregates_of, are_plain_aggregates
-        from mrcore.plan.text_numbers import with_original_texts
+        from mrcore.plan.text_keys import with_original_texts
 
         def group(rows: Dataset[Any], objects: dict[str, Any]) -> Dataset[Any]:
             plan, validated_aggregates = aggregates_of(rows.plan, objects)

@@ -9,7 +9,7 @@ Start with ``nodes``, which defines the logical plan. The other modules, by topi
 
 - Node properties: ``properties``, ``ordering``, ``digests``, and ``explain``, which prints a plan.
 - Schemas: ``schemas``, ``schema_inference``, ``logical_types``, ``nested_types``, ``json_keys``, ``untyped_scores``,
-  ``list_zones``, ``widening``.
+  ``text_types``, ``list_zones``, ``widening``.
 - Type coercion: ``coercion``, which lists the modules for each kind of conversion.
 - Sources: ``tables``, ``folder_columns``, ``partition_filter``.
 - Input sampling: ``text_samples``, ``columnar_samples``, ``message_samples``, ``sparse_columns``, ``piped_tables``.

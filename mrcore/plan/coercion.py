@@ -11,6 +11,8 @@ notes are printed at the call that causes them. Each kind of conversion has its 
 :mod:`mrcore.plan.truth_values`      text in which ``true`` has different spellings
 :mod:`mrcore.plan.text_times`        text that represents times
 :mod:`mrcore.plan.text_numbers`      text that represents numbers or booleans
+:mod:`mrcore.plan.text_keys`         such text in aggregates and sorts
+:mod:`mrcore.plan.text_notes`        notes where such text is left as it is
 ===================================  ==========================================================
 """
 
@@ -180,7 +182,8 @@ def fit_time_keys(sides: Sequence[Node], keys: Sequence[Sequence[str]], how: str
             name = pair[side]
             if side == 0 and how not in ("right", "outer"):
                 taken = {*left_keys, *(schema_of(sides[0]) or ()), *(schema_of(sides[1]) or ())}
-                name = left_keys[position] = unused_name(f"{name} as time", taken)
+                name = unused_name(f"{name} as time", taken)
+                left_keys[position] = name
             parsed_keys[side][name] = times.expression
     fitted = [
         Select(rows, tuple(columns.items()), keeps=True) if columns else rows

@@ -15,6 +15,7 @@ from mrcore.storage.inputs import streams
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Node
 
 
@@ -50,14 +51,14 @@ def rereadable_paths(table: Table) -> tuple[str | bytes, ...] | None:
     return with_options_of(table.paths, paths)
 
 
-def json_output_types(table: Table) -> dict[str, str]:
-    """Returns the ``output_type`` of each column of a JSON pipe, inferred from all rows. Empty for other tables."""
+def json_columns(table: Table) -> dict[str, Column]:
+    """Returns the columns of a JSON pipe by name, inferred from all rows. Empty for other tables."""
     if not isinstance(table.form, JsonLines) or not _is_sampled_pipe(table) or not (paths := rereadable_paths(table)):
         return {}
     from mrcore.formats.json.json_schema import find_json_columns
 
     inferred = find_json_columns(find_inputs(paths, raw=table.raw, look=True), {}, table.form.nulls, infers_all=True)
-    return {column.name: column.output_type for column in (*inferred.columns, *inferred.inner)}
+    return {column.name: column for column in (*inferred.columns, *inferred.inner)}
 
 
 def _is_sampled_pipe(table: Table) -> bool:

@@ -6,7 +6,7 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.plan.nodes import Select, SelectRemaining
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, unused_name
-from mrcore.plan.text_numbers import sort_key_of
+from mrcore.plan.text_keys import sort_key_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -8,6 +8,8 @@ The planner also reads ahead before it assigns a type to numbers mixed with mark
 
 from __future__ import annotations
 
+import sys
+
 from msgspec.structs import replace
 
 from mrcore.errors import InputError, suppress_unless_outage
@@ -40,7 +42,12 @@ def with_later_values(sources: Sequence[tuple[Table | None, Column]]) -> list[Co
 
 def with_all_values(sources: Sequence[tuple[Table | None, Column]]) -> list[Column]:
     """Returns the source columns inferred from all rows instead of the sample, if their files can be read ahead."""
-    inferred = {table: _infer(table, names, reads_all=True) for table, names in _names_by_table(sources).items()}
+    from mrcore.plan.piped_tables import json_columns
+
+    inferred = {
+        table: _infer(table, names, reads_all=True) or json_columns(table)
+        for table, names in _names_by_table(sources).items()
+    }
     return [(table and not column.in_path and inferred[table].get(column.name)) or column for table, column in sources]
 
 
@@ -55,8 +62,9 @@ def _names_by_table(sources: Sequence[tuple[Table | None, Column]]) -> dict[Tabl
 
 def _can_read_ahead(table: Table) -> bool:
     """Whether a table consists of complete, rereadable CSV files that have rows beyond the sample."""
-    is_pipe = table.size is None
-    if not isinstance(table.form, Csv) or is_pipe or not table.is_bounded or table.cut:
+    from mrcore.plan.piped_tables import rereadable_paths
+
+    if not isinstance(table.form, Csv) or not table.is_bounded or table.cut or rereadable_paths(table) is None:
         return False
     return options_of(table.paths).is_sampled
 
@@ -87,12 +95,14 @@ def _infer(table: Table, names: Sequence[str], *, reads_all: bool = False) -> di
     from mrcore.formats.csv.csv_header import HEADER_BYTES, read_header
     from mrcore.formats.csv.csv_pieces import row_pieces
     from mrcore.formats.csv.csv_sample import Sample
+    from mrcore.plan.piped_tables import rereadable_paths
 
     sample = Sample(tuple(names), form, {})
     sample.is_whole = False
-    bytes_left = SEARCH_BYTES
+    bytes_left = sys.maxsize if reads_all and table.size is None else SEARCH_BYTES  # a pipe allows no second run
+    paths = rereadable_paths(table) or ()
     with suppress_unless_outage(InputError):  # the job reports it
-        for source in sorted(find_inputs(table.paths, raw=table.raw, look=True), key=lambda source: source.path):
+        for source in sorted(find_inputs(paths, raw=table.raw, look=True), key=lambda source: source.path):
             if bytes_left <= 0:
                 break
             bytes_left -= SEARCH_BYTES // 4096  # so that the number of files has a limit too

@@ -85,7 +85,7 @@ def note_times_of_day(rows: Node, operands: Sequence[Value], literals: Sequence[
         if (time := re.fullmatch(_TIME_OF_DAY, first_text(value))) is None:
             continue
         spellings = set(map(spelling_of, literals)).union(*map(spellings_in, operands)) - {""}
-        if time[3] or len({spelling.find(":") for spelling in spellings}) > 1:
+        if time[3] or len({spelling.find(":") for spelling in sorted(spellings)}) > 1:
             seconds = (":%S" if time[1] else "") + (".%f" if time[2] else "")
             form = f"%I:%M{seconds}{time[3][:-2]}%p" if time[3] else f"%H:%M{seconds}"
             note_once(
@@ -146,7 +146,7 @@ def _kind_of_unlike_times(rows: Node, keys: Sequence[Value]) -> str:
     if left is None or right is None:
         return ""
     # The names of months and weekdays are no part of the spelling.
-    spellings = [{re.sub(r"[A-Za-z]{3,}", "a", text) for text in spellings_in(key) - {""}} for key in keys]
+    spellings = [{re.sub(r"[A-Za-z]{3,}", "a", text) for text in sorted(spellings_in(key)) if text} for key in keys]
     have_one_spelling = spellings[0] == spellings[1] if left.is_iso else not spellings[0].isdisjoint(spellings[1])
     have_one_order = left.order == right.order or not (left.order and right.order)
     if have_one_spelling and have_one_order and offset_of(left.first) == offset_of(right.first):

@@ -14,9 +14,8 @@ from msgspec.structs import replace
 
 from mrcore.base.notes import note
 from mrcore.base.tuples import NamedTuple
-from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expression_types import CONCAT, converted, scale_of, type_of_leaf, typed_call
-from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, PARSES, Call, Col, Lit, compact, literals_of, set_of
+from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, PARSES, Call, Col, Lit, literals_of, set_of
 from mrcore.engine.expr.json_values import key_of
 from mrcore.errors import UsageError, type_error
 from mrcore.formats.row_form import NUMBERS
@@ -25,7 +24,7 @@ from mrcore.kernels.values.value import DECIMALS
 from mrcore.plan.logical_types import apply, value_of
 from mrcore.plan.nodes import Select, cached_in_nodes, first_source
 from mrcore.plan.properties import columns_of, schema_of
-from mrcore.plan.schemas import ELEMENTS, NO_COLUMNS, TIMEDELTA
+from mrcore.plan.schemas import ELEMENTS, NO_COLUMNS
 from mrcore.plan.sparse_columns import is_sparse, with_all_values, with_later_values
 from mrcore.plan.text_types import SORT_KEY_END, derived
 
@@ -34,16 +33,12 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from mrcore.engine.expr.expressions import Expression
-    from mrcore.engine.operators.row_spec import RowAggregate
     from mrcore.formats.row_form import Column
     from mrcore.plan.logical_types import Value
-    from mrcore.plan.nodes import GroupBy, Node
+    from mrcore.plan.nodes import Node
     from mrcore.plan.text_types import TextType
 
-PARSED = f"{HIDDEN}parsed "
-"""The name prefix of the parsed columns that aggregates read instead of text. Printed plans show the text column."""
 NULL = value_of(NO_COLUMNS, Lit(None))
-_SORTABLE = f"{PARSED}sortable"
 _NUMERIC = (*NUMBERS, *DECIMALS)
 _TRUTHS = ("true", "false")
 _EXTREMES = ("math.least", "math.greatest")
@@ -203,7 +198,7 @@ def _may_be_numbers(column: Column) -> bool:
     return bool(column.numbers or column.unseen or are_missing)
 
 
-def _required_numbers(rows: Node, value: Value) -> NumericText | None:
+def required_numbers(rows: Node, value: Value) -> NumericText | None:
     """Returns how to parse text where only numbers will do, or None if it is not numeric.
 
     A sparse column is then parsed as floats, without reading ahead.
@@ -329,7 +324,7 @@ def fit_numbers(rows: Node, operation: str, operands: Sequence[Value], *, parses
         numeric_indexes = _numeric_branches(rows, arguments)
     for index in numeric_indexes:
         text = arguments[index]
-        if (numbers := _required_numbers(rows, text)) is not None:
+        if (numbers := required_numbers(rows, text)) is not None:
             arguments[index] = as_number(rows, text, numbers)
             if operation == "choose" and isinstance(text.expression, Col):  # as in coalesce()
                 condition = _null_test_on_numbers(arguments[0].expression, text.expression, arguments[index].expression)
@@ -509,87 +504,6 @@ def extreme_of_codes(rows: Node, operation: str, operands: Sequence[Value]) -> V
     return apply("split_part", apply(operation, *keyed), SORT_KEY_END, 2)
 
 
-def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node, tuple[RowAggregate, ...]]:
-    """Adds a parsed column for each text column that the aggregates use as numbers or times.
-
-    Returns the new input plan, and the aggregates rewritten to read the parsed columns.
-    """
-    parsed_columns = dict[str, "Expression"]()
-
-    def column_for(aggregate: RowAggregate, name: str) -> str:
-        """Returns the column that the aggregate should read for ``name``, registering a parsed one if needed."""
-        value = column_value(rows, name)
-        definition = aggregate.definition
-        compares = definition.takes == "ordered"
-        numbers = numbers_of(rows, value) or (_required_numbers(rows, value) if definition.takes == "numbers" else None)
-        kind, parsed = "number", None
-        if numbers is None and compares:
-            from mrcore.plan.text_notes import note_text_order
-            from mrcore.plan.text_times import as_time, sortable_times
-
-            if definition.returns == "value" and (parsed := sortable_times(rows, value)) is not None:
-                kind = "sortable"
-            elif (parsed := as_time(rows, value)) is not None:
-                kind = "time"
-            else:
-                note_text_order(rows, value)
-        elif numbers is None:
-            return name
-        elif compares and definition.returns == "value" and numbers.keeps_text:
-            kind, parsed = "sortable", sortable_numbers(rows, value, numbers)
-        elif compares or definition.takes == "numbers":
-            parsed = as_number(rows, value, numbers)
-        elif numbers.markers:
-            # In counts, different spellings of a number stay distinct.
-            is_count = definition.returns == "int" and (value.type, aggregate.function) != ("json", "count")
-            kind = "text" if is_count or numbers.is_derived else "number"
-            parsed = (without_markers if kind == "text" else as_number)(rows, value, numbers)
-        if parsed is None:
-            return name
-        parsed_columns[parsed_name := f"{PARSED}{kind}{HIDDEN}{name}"] = compact(parsed.expression)
-        return parsed_name
-
-    new_aggregates = [
-        replace(
-            aggregate,
-            column=aggregate.column and column_for(aggregate, aggregate.column),
-            argument=column_for(aggregate, aggregate.argument)
-            if aggregate.definition.takes_two_columns
-            else aggregate.argument,
-        )
-        for aggregate in aggregates
-    ]
-    return Select(rows, tuple(parsed_columns.items()), True) if parsed_columns else rows, tuple(new_aggregates)
-
-
-def with_original_texts(groups: GroupBy) -> Node:
-    """Returns a plan that strips the sort keys, added by :func:`fit_aggregates`, from minima and maxima."""
-    names = [aggregate.name for aggregate in groups.aggregates if aggregate.column.startswith(_SORTABLE)]
-    return Select(groups, tuple([(name, original_text(Col(name))) for name in names]), keeps=True) if names else groups
-
-
-def sort_key_of(rows: Node, name: str) -> Expression:
-    """Returns the expression to sort a column by.
-
-    Numbers and times in text are parsed, and timedeltas become microseconds. Other columns are sorted as they are.
-    """
-    value = column_value(rows, name)
-    if (numbers := numbers_of(rows, value)) is not None:
-        return as_number(rows, value, numbers).expression
-    if value.logical.unit == TIMEDELTA:
-        return Call("dt.to_microseconds", (Col(name),))
-    if value.type not in ("string", ""):
-        check_order(rows, value)
-        return Col(name)
-    from mrcore.plan.text_notes import note_text_order
-    from mrcore.plan.text_times import sort_key
-
-    if (times := sort_key(rows, value)) is not None:
-        return compact(times.expression)
-    note_text_order(rows, value)
-    return Col(name)
-
-
 def fit_columns(rows: Node, other_columns: Mapping[str, Column], *, is_join: bool = False) -> Node:
     """Returns a plan whose columns are converted, where possible, to the types on the other side of a join or union.
 
@@ -613,7 +527,7 @@ def fit_columns(rows: Node, other_columns: Mapping[str, Column], *, is_join: boo
             conversions[column.name] = converted(Col(column.name), column.type, other.type)
         elif column.type == "json" and not column.markers:  # 1 and "1" stay distinct
             continue
-        elif other.type in _NUMERIC and (numbers := _required_numbers(rows, value := column_value(rows, column.name))):
+        elif other.type in _NUMERIC and (numbers := required_numbers(rows, value := column_value(rows, column.name))):
             is_float_code = bool(column.numbers) and numbers.type == "float" and not numbers.markers
             if not is_float_code and (is_join or not numbers.keeps_text):
                 conversions[column.name] = as_number(rows, value, numbers).expression

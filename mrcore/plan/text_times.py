@@ -203,6 +203,12 @@ def times_of(rows: Node, value: Value) -> ColumnSample | None:
     return None if sample.is_iso and not are_timestamps and re.match(_YEAR_OF_NO_DATE, sample.other) else sample
 
 
+def are_clearly_times(rows: Node, value: Value) -> bool:
+    """Whether text holds full dates or timestamps whose day/month order is known."""
+    sample = times_of(rows, value)
+    return sample is not None and not _may_be_codes(sample) and not sample.is_order_unresolved
+
+
 def _may_be_codes(sample: ColumnSample) -> bool:
     """Whether the values may be codes that merely look like times: season 2011-12, week 2025-01, code 1234-056.
 

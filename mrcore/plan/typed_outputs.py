@@ -33,9 +33,7 @@ def with_numbers(
     values = {column.name: column_value(rows, column.name) for column in columns}
     numbers = numbers_in(rows, values)
     parsed = {name: text for name, text in numbers.items() if text.output_type in NUMBERS and name not in keys}
-    if parsed and (is_delivered or any(isinstance(node, Apply | RowBatches) for node in walk(rows))):
-        # Such a job is not restarted after a value of the wrong type, so read ahead; see
-        # mrcore.runtime.schema_mismatch.
+    if parsed and not _may_restart(rows, is_delivered=is_delivered):
         numbers = {name: text for name, text in numbers.items() if name not in parsed}
         numbers |= numbers_in(rows, {name: values[name] for name in parsed}, reads_all=True)
     typed_columns = []
@@ -55,6 +53,16 @@ def with_numbers(
         return rows, tuple(typed_columns)
     _note_parsed_columns(rows, list(parse_calls), numbers[next(iter(parse_calls))].markers)
     return Select(rows, tuple(parse_calls.items()), keeps=True), tuple(typed_columns)
+
+
+def _may_restart(rows: Node, *, is_delivered: bool) -> bool:
+    """Whether a job runs again after a value of the wrong type; see :mod:`mrcore.runtime.schema_mismatch`.
+
+    If it does not, the planner must read ahead. For that it copies a pipe, unless the program waits for early rows.
+    """
+    from mrcore.plan.piped_tables import copy_pipes
+
+    return not (is_delivered or copy_pipes(rows) or any(isinstance(node, Apply | RowBatches) for node in walk(rows)))
 
 
 def writing_numbers(end: Write) -> Write:

@@ -10,7 +10,8 @@ from mrcore.engine.expr.expressions import OPERATIONS
 from mrcore.formats.csv.csv_schema import SAMPLE_BYTES
 
 INLINE = mr.Inline()
-v, w = mr.col("v"), mr.col("w")
+v = mr.col("v")
+w = mr.col("w")
 
 
 @pytest.fixture

@@ -6,6 +6,7 @@ Seeded chains of steps run on both readings of a file. The manual lists the step
 
 import datetime
 import random
+import typing
 
 import pytest
 
@@ -13,17 +14,25 @@ import mrcore as mr
 from mrcore.formats.csv.csv_schema import SAMPLE_BYTES
 
 INLINE = mr.Inline()
-v, w, i = mr.col("v"), mr.col("w"), mr.col("i")
+v = mr.col("v")
+w = mr.col("w")
+i = mr.col("i")
 ROWS = 24
 
 
-class Kind:
-    """A kind of undeclared column: how its values are spelled and read, and the type that declares it."""
+class Kind(typing.NamedTuple):
+    """A kind of undeclared column: the type that declares it, and how its values are spelled and read."""
 
-    def __init__(self, declared, spell, parse, middle, *, missing=("",), is_sparse=False):
-        self.declared, self.spell, self.parse, self.middle = declared, spell, parse, middle
-        self.missing, self.is_sparse = missing, is_sparse
-        self.is_number = declared in ("int", "float")
+    declared: str
+    spell: object
+    parse: object
+    middle: object
+    missing: tuple = ("",)
+    is_sparse: bool = False
+
+    @property
+    def is_number(self):
+        return self.declared in ("int", "float")
 
 
 def moment(number):
@@ -166,7 +175,10 @@ NUMBER_ANSWERS = {
     "list": lambda rows, kind, _: rows.agg(a=v.implode().list.max(), b=v.implode().list.sort()),
     "describe": lambda rows, kind, _: rows.select("v").describe(executor=INLINE).select(x=v),
 }
-TIME_ANSWERS = {"parts": selecting(v.dt.month(), v.date(), mr.coalesce(v, w).dt.day())}
+TIME_ANSWERS = {
+    "parts": selecting(v.dt.month(), v.date(), mr.coalesce(v, w).dt.day()),
+    "mean": selecting(v.mean(), v.median()),
+}
 
 
 def comparable(value, kind):

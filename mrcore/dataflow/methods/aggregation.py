@@ -30,6 +30,7 @@ from mrcore.dataflow.methods.row_methods import (
     split_null_flag,
     with_parsed_numbers,
 )
+from mrcore.dataflow.methods.time_averages import average_time, has_times
 from mrcore.engine.aggregates.registry import AGGREGATES, identify
 from mrcore.engine.expr.expression_types import type_of
 from mrcore.engine.expr.expressions import TIMES, Call, Col, Lit, columns_in
@@ -307,9 +308,7 @@ class _AggregationBuilder:
                 return self._primitive("count", is_null.cast(int) if placeholder.arguments[1:] else None)
             case "sum":
                 return self._primitive("sum", values).fill_null(0)
-            case "mean" | "median" if kind in TIMES:
-                from mrcore.dataflow.methods.time_averages import average_time
-
+            case "mean" | "median" if kind in ("string", *TIMES) and has_times(self._plan, values):
                 return average_time(self._plan, method, values, self._primitive)
             # NaN compares above all numbers, but must be the result only if all values are NaN.
             case "max" if kind == "float":

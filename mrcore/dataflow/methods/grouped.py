@@ -28,14 +28,8 @@ from mrcore.plan.lists import field_paths, with_field_columns
 from mrcore.plan.nodes import GroupBy
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.sort_keys import fit_order
-from mrcore.plan.text_numbers import (
-    PARSED,
-    column_value,
-    fit_aggregates,
-    note_float_keys,
-    why_text_in,
-    with_original_texts,
-)
+from mrcore.plan.text_keys import PARSED, fit_aggregates, with_original_texts
+from mrcore.plan.text_numbers import column_value, note_float_keys, why_text_in
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -394,13 +388,15 @@ class Grouped(Generic[DatasetT]):
 
     def _aggregate_each_column(self, method: str) -> Dataset[dict[str, Any]]:
         """Applies the aggregate ``method``, such as ``sum``, to each non-key column."""
-        from mrcore.dataflow.expr.expressions import all_columns
+        from mrcore.dataflow.expr.expressions import Expr, all_columns
         from mrcore.dataflow.methods.summary import is_summable
-        from mrcore.engine.expr.expressions import TIMES
+        from mrcore.dataflow.methods.time_averages import has_times
+        from mrcore.engine.expr.expressions import Col
 
         value_columns = [column for column in columns_of(self._plan) or () if column.name not in self._by]
         needing_numbers = value_columns if method in ("sum", "mean", "median") else []
-        needing_numbers = [column for column in needing_numbers if method == "sum" or column.type not in TIMES]
+        if method != "sum":
+            needing_numbers = [field for field in needing_numbers if not has_times(self._plan, Expr(Col(field.name)))]
         if non_numeric := [column.name for column in needing_numbers if not is_summable(self._plan, column)]:
             remedy = f"write agg(mr.col(mr.Int64, mr.Float64).{method}())"
             if reason := why_text_in(self._plan, column_value(self._plan, non_numeric[0])):

@@ -12,7 +12,7 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.plan.nodes import Select
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS, unused_name
-from mrcore.plan.text_numbers import sort_key_of
+from mrcore.plan.text_keys import sort_key_of
 from mrcore.plan.text_times import begins_with_time
 
 TYPE_CHECKING = False

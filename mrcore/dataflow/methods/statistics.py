@@ -9,7 +9,7 @@ from mrcore.dataflow.methods.column_checks import is_timedelta
 from mrcore.dataflow.methods.element_methods import STATISTICS
 from mrcore.dataflow.methods.row_methods import column, null_of
 from mrcore.dataflow.methods.summary import is_summable
-from mrcore.engine.expr.expressions import TIMES
+from mrcore.dataflow.methods.time_averages import has_times
 from mrcore.errors import UsageError
 from mrcore.plan.properties import columns_of, has_groups
 from mrcore.plan.unions import check_one_schema
@@ -52,7 +52,7 @@ def _statistic_per_column(method: str, rows: Rows) -> Rows:
     nulls = {}
     for field in columns_of(rows.plan) or ():
         applies = (method in ("min", "max") and field.type != "json") or is_summable(rows.plan, field)
-        applies |= method in ("mean", "median") and field.type in TIMES
+        applies |= method in ("mean", "median") and has_times(rows.plan, column(field.name))
         # There is no type for squared durations.
         if not applies or (method == "var" and is_timedelta(rows.plan, field.name)):
             nulls[field.name] = null_of(field)

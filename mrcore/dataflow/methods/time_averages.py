@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from mrcore.dataflow.expr.expressions import Expr
 from mrcore.dataflow.expr.operands import call
+from mrcore.engine.expr.expressions import TIMES
 from mrcore.plan.coercion import fit_expression
 from mrcore.plan.logical_types import annotated, evaluate
 from mrcore.plan.properties import schema_of
@@ -14,6 +15,16 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from mrcore.plan.nodes import Node
+
+
+def has_times(rows: Node, values: Expr) -> bool:
+    """Whether the values are dates or timestamps, or text that clearly holds them."""
+    value = evaluate(schema_of(rows) or NO_COLUMNS, fit_expression(rows, values.made))
+    if value.type != "string":
+        return value.type in TIMES
+    from mrcore.plan.text_times import are_clearly_times
+
+    return are_clearly_times(rows, value)
 
 
 def average_time(rows: Node, method: str, times: Expr, aggregate: Callable[[str, Expr], Expr]) -> Expr:

@@ -13,7 +13,7 @@ from mrcore.engine.expr.expressions import PARSES, Call, Col, compact, fold
 from mrcore.plan.coercion import fit_expression
 from mrcore.plan.nodes import FollowedTable, GroupBy, InSessions, InWindows, Select, Table, Where, Write, rebuild, walk
 from mrcore.plan.properties import columns_of
-from mrcore.plan.text_numbers import PARSED, fit_aggregates
+from mrcore.plan.text_keys import PARSED, fit_aggregates
 from mrcore.plan.typed_outputs import is_output_step, with_numbers
 from mrcore.streaming.planner.kept_schema import with_kept_dialect
 
