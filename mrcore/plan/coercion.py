@@ -21,7 +21,7 @@ from __future__ import annotations
 import contextlib
 import functools
 
-from mrcore.engine.expr.expressions import IS_IN, SAME_WIDTH, TIMES, Call, Col, Lit, columns_in, compact
+from mrcore.engine.expr.expressions import IS_IN, SAME_WIDTH, TIMES, Col, Lit, columns_in, compact
 from mrcore.errors import UsageError
 from mrcore.plan.lists import fit_lists
 from mrcore.plan.logical_types import apply, evaluate, literal_in, value_of
@@ -49,6 +49,7 @@ if TYPE_CHECKING:
     from mrcore.plan.schemas import Field
 
 _ORDERING_OPERATIONS = ("less", "math.least", "math.greatest", "math.clip", "list.min", "list.max", "list.sort")
+_READ_ELEMENTS = ("list.min", "list.max", "list.sort", "list.sum", "list.mean")
 
 
 def fit_expression(rows: Node, expression: Expression) -> Expression:
@@ -115,18 +116,17 @@ def _fit_text(rows: Node, parses_choices: bool, operation: str, *arguments: Valu
 
         if (value := extreme_of_codes(rows, operation, arguments) or fit_times(rows, operation, arguments)) is not None:
             return value
-    value = fit_numbers(rows, operation, arguments, parses_choices=parses_choices)
-    assert isinstance(value.expression, Call)
-    is_unparsed = value.expression.arguments[0] is arguments[0].expression
-    if operation in _ORDERING_OPERATIONS and is_unparsed and arguments[0].logical.text is not None:
-        from mrcore.plan.text_notes import note_list_order, note_times_of_day
+    text = arguments[0].logical.text
+    if operation in _READ_ELEMENTS and text is not None and literal_in(arguments[-1]) == "string":
+        from mrcore.plan.text_keys import fit_elements
 
-        if operation.startswith("list."):
-            note_list_order(rows, arguments[0])
-        else:
-            literals = [literal for literal in map(literal_in, arguments) if isinstance(literal, str)]
-            note_times_of_day(rows, arguments, literals)
-    return value
+        if (value := fit_elements(rows, operation, arguments)) is not None:
+            return value
+    if operation in ("less", "math.least", "math.greatest") and all(value.type == "string" for value in arguments):
+        from mrcore.plan.text_notes import note_times_of_day
+
+        note_times_of_day(rows, arguments)
+    return fit_numbers(rows, operation, arguments, parses_choices=parses_choices)
 
 
 def fit_join_keys(sides: Sequence[Node], keys: Sequence[Sequence[str]]) -> list[Node]:

@@ -1,4 +1,4 @@
-"""Chooses what aggregates and sorts read in place of text that holds numbers or times."""
+"""Chooses what aggregates, sorts and list operations read in place of text that holds numbers or times."""
 
 from __future__ import annotations
 
@@ -6,9 +6,11 @@ from msgspec.structs import replace
 
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expressions import Call, Col, compact
+from mrcore.plan.logical_types import apply
 from mrcore.plan.nodes import Select
 from mrcore.plan.schemas import TIMEDELTA
 from mrcore.plan.text_numbers import (
+    NULL,
     as_number,
     check_order,
     column_value,
@@ -18,6 +20,7 @@ from mrcore.plan.text_numbers import (
     sortable_numbers,
     without_markers,
 )
+from mrcore.plan.text_types import derived
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -25,6 +28,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.operators.row_spec import RowAggregate
+    from mrcore.plan.logical_types import Value
     from mrcore.plan.nodes import GroupBy, Node
 
 PARSED = f"{HIDDEN}parsed "
@@ -115,3 +119,24 @@ def sort_key_of(rows: Node, name: str) -> Expression:
         return compact(times.expression)
     note_text_order(rows, value)
     return Col(name)
+
+
+def fit_elements(rows: Node, operation: str, arguments: Sequence[Value]) -> Value | None:
+    """Returns a call that orders or adds the elements of lists as numbers or times, or None if they are other text."""
+    from mrcore.plan.text_times import order_of_elements
+
+    lists, *options = arguments
+    elements = NULL._replace(type="string", logical=lists.logical.with_text(derived(lists.logical.text, -1)))
+    numbers = numbers_of(rows, elements)
+    if operation in ("list.sum", "list.mean"):
+        if numbers is None or numbers.separators:
+            return None
+        return apply(operation, apply("list.cast", lists, numbers.type), numbers.type)
+    form = numbers.separators if numbers else order_of_elements(rows, elements)
+    if form is None:
+        return None
+    parsed_type = "float" if numbers else "timestamp"
+    if operation == "list.sort":
+        return apply("list.sort_parsed", lists, parsed_type, form, *options[:2], True, "string")
+    ordered = apply("list.sort_parsed", lists, parsed_type, form, operation == "list.max", True, False, "string")
+    return apply("list.get", ordered, 0, True, "string")

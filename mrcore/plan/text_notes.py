@@ -9,12 +9,12 @@ from mrcore.errors import UsageError
 from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.row_form import JsonLines
 from mrcore.formats.schemas.time_formats import type_option
+from mrcore.plan.logical_types import literal_in
 from mrcore.plan.nodes import first_source
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS
 from mrcore.plan.text_numbers import check_order, name_of, note_once, numbers_of, why_text_in
 from mrcore.plan.text_samples import (
-    are_uniform,
     first_text,
     offset_of,
     sample_of,
@@ -23,7 +23,6 @@ from mrcore.plan.text_samples import (
     spellings_in,
 )
 from mrcore.plan.text_times import times_of
-from mrcore.plan.text_types import derived
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -79,11 +78,12 @@ def note_text_order(rows: Node, value: Value) -> None:
         note_times_of_day(rows, [value])
 
 
-def note_times_of_day(rows: Node, operands: Sequence[Value], literals: Sequence[str] = ()) -> None:
+def note_times_of_day(rows: Node, operands: Sequence[Value]) -> None:
     """Prints a note if the operands hold times of day whose text is not in chronological order, such as 9:05."""
     for value in operands:
         if (time := re.fullmatch(_TIME_OF_DAY, first_text(value))) is None:
             continue
+        literals = [text for text in map(literal_in, operands) if isinstance(text, str)]
         spellings = set(map(spelling_of, literals)).union(*map(spellings_in, operands)) - {""}
         if time[3] or len({spelling.find(":") for spelling in sorted(spellings)}) > 1:
             seconds = (":%S" if time[1] else "") + (".%f" if time[2] else "")
@@ -94,19 +94,6 @@ def note_times_of_day(rows: Node, operands: Sequence[Value], literals: Sequence[
                 f"{sample_of(sources_of(value)).option('timestamp', form)} reads them as times",
             )
         return
-
-
-def note_list_order(rows: Node, lists: Value) -> None:
-    """Prints a note if the elements of lists are ordered as text, although they hold numbers or times."""
-    elements = lists._replace(type="string", logical=lists.logical.with_text(derived(lists.logical.text, -1)))
-    sample = times_of(rows, elements)
-    are_times = sample is not None and not (sample.is_iso and are_uniform(spellings_in(elements) - {""}))
-    if are_times or numbers_of(rows, elements) is not None:
-        note_once(
-            rows,
-            f"the lists of {name_of(lists)!r} have {'times' if are_times else 'numbers'}, which are compared as text: "
-            f"apply {'timestamp()' if are_times else 'cast(float)'} before collecting them",
-        )
 
 
 def note_key_spellings(rows: Node, keys: Sequence[Value]) -> None:

@@ -26,7 +26,7 @@ from mrcore.plan.nodes import Select, cached_in_nodes, first_source
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import ELEMENTS, NO_COLUMNS
 from mrcore.plan.sparse_columns import is_sparse, with_all_values, with_later_values
-from mrcore.plan.text_types import SORT_KEY_END, derived
+from mrcore.plan.text_types import SORT_KEY_END
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -314,11 +314,10 @@ def fit_numbers(rows: Node, operation: str, operands: Sequence[Value], *, parses
         operation = CONCAT
         may_be_concat = False
     arguments = _with_mixed_json_operands(rows, operation, arguments)
-    if operation == "is_null" and (numbers := numbers_of(rows, arguments[0])) and numbers.markers:
-        if numbers.output_type:  # parse as float, so that a fraction beyond the sample does not make the test fail
-            arguments[0] = as_number(rows, arguments[0], numbers._replace(type="float"))
-    elif operation.startswith("list."):
-        arguments = _with_numeric_elements(rows, operation, arguments)
+    numbers = numbers_of(rows, arguments[0]) if operation == "is_null" else None
+    if numbers is not None and numbers.markers and numbers.output_type:
+        # Parse as float, so that a fraction beyond the sample does not make the null test fail.
+        arguments[0] = as_number(rows, arguments[0], numbers._replace(type="float"))
     numeric_indexes = _numeric_argument_indexes(rows, operation, arguments)
     if operation == "choose" and parses_choices and not numeric_indexes:
         numeric_indexes = _numeric_branches(rows, arguments)
@@ -407,18 +406,6 @@ def _with_mixed_json_operands(rows: Node, operation: str, arguments: list[Value]
         apply("json_text", argument) if column in mixed and parameter_type in text_parameters else argument
         for argument, column, parameter_type in zip(arguments, columns, OPERATIONS[operation].takes, strict=True)
     ]
-
-
-def _with_numeric_elements(rows: Node, operation: str, arguments: list[Value]) -> list[Value]:
-    """Returns the arguments of a list operation, with lists of numeric text converted if it orders or adds them."""
-    lists, *options = arguments
-    text = derived(lists.logical.text, -1)
-    if text is None or operation not in ("list.min", "list.max", "list.sort", "list.sum", "list.mean"):
-        return arguments
-    numbers = numbers_of(rows, NULL._replace(type="string", logical=lists.logical.with_text(text)))
-    if numbers is None or numbers.keeps_text or numbers.separators or options[-1].expression != Lit("string"):
-        return arguments
-    return [apply("list.cast", lists, numbers.type), *options[:-1], value_of(NO_COLUMNS, Lit(numbers.type))]
 
 
 def _boolean_argument_indexes(operation: str, arguments: Sequence[Value]) -> list[int]:

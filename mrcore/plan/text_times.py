@@ -164,6 +164,14 @@ def sort_key(rows: Node, value: Value) -> Value | None:
     return apply("choose", apply("is_null", key), value, key)
 
 
+def order_of_elements(rows: Node, elements: Value) -> str | None:
+    """Returns the day/month order with which to parse the elements of lists, or None if they are ordered as text."""
+    sample = times_of(rows, elements)
+    if sample is None or (sample.is_iso and are_uniform(spellings_in(elements))):
+        return None
+    return sample.order if _knows_date_order(sample, name_of(elements)) else None
+
+
 def sortable_times(rows: Node, value: Value, *, in_any_spelling: bool = False) -> Value | None:
     """Returns ISO 8601 strings prefixed with a chronological sort key, or None for other text.
 

@@ -114,9 +114,11 @@ def test_unpivot_of_numbers_beside_numeric_text_keeps_the_text_and_the_order(rea
     assert column(rows.select(v.max())) == [100]
 
 
-def test_lists_of_times_that_are_ordered_as_text_get_a_note(read, capsys):
-    read(["1 March 2026", "2 April 2025"]).agg(v.implode().list.max())
-    assert "have times, which are compared as text" in capsys.readouterr().err
+def test_lists_are_ordered_by_their_times_and_keep_their_text(read):
+    lists = read(["1 March 2026", "NA", "", "2 April 2025"]).agg(v.implode())
+    assert lists.select(a=v.list.min(), b=v.list.max(), c=v.list.sort(descending=True)).collect(INLINE) == [
+        {"a": "2 April 2025", "b": "1 March 2026", "c": ["NA", None, "1 March 2026", "2 April 2025"]}
+    ]
 
 
 # ---- text after when() and coalesce()

@@ -92,6 +92,12 @@ def renumbered(rows):
     return rows.drop("i").with_row_index("i").select("i", "g", "v", "w")
 
 
+def concatenated(rows, kind):
+    are_alike = kind.is_number or rows.schema["v"] == rows.schema["w"]  # see test_concat_does_not_parse_times
+    more = rows.rename({"v": "w", "w": "v"}) if are_alike else rows
+    return renumbered(mr.concat([rows, more.select(i + 1000, "g", "v", "w")]).sort("i"))
+
+
 def unpivoted(rows, kind):
     long_rows = rows.unpivot(["v", "w"], index=["i", "g"], value_name="v").sort("variable", "i")
     return renumbered(long_rows.with_columns(w=v.shift(1)))
@@ -133,7 +139,7 @@ STEPS = {
     "min": per_row(v.min()),
     "list.get": per_row(v.implode().list.get(0)),
     "swap": lambda rows, kind: rows.rename({"v": "w", "w": "v"}),
-    "concat": lambda rows, kind: renumbered(mr.concat([rows, rows.with_columns(v=w, w=v, i=i + 1000)]).sort("i")),
+    "concat": concatenated,
     "unpivot": unpivoted,
     "lists": through_lists,
     "left join": joined("left"),
@@ -167,12 +173,13 @@ ANSWERS = {
     "order_by": selecting(i.cum_sum().over("g", order_by=["v", "i"])),
     "top": lambda rows, kind, _: rows.group_by("g").top(2, "v", "i").sort("i").select("i"),
     "join with the maximum": lambda rows, kind, _: rows.join(rows.agg(v.max()), on="v").sort("i").select("i"),
+    "list": lambda rows, kind, _: rows.agg(a=v.implode().list.max(), b=v.implode().list.sort()),
     "Parquet": in_parquet,
 }
 NUMBER_ANSWERS = {
     "sums": selecting(v.sum(), v.mean(), v.median()),
     "arithmetic": selecting(v + w, v * 2, v.diff(), v.cum_sum(), v.fill_null(0)),
-    "list": lambda rows, kind, _: rows.agg(a=v.implode().list.max(), b=v.implode().list.sort()),
+    "list.sum": lambda rows, kind, _: rows.agg(v.implode().list.sum()),
     "describe": lambda rows, kind, _: rows.select("v").describe(executor=INLINE).select(x=v),
 }
 TIME_ANSWERS = {
@@ -270,6 +277,11 @@ def test_a_function_or_a_string_expression_gives_plain_text(both):
 def test_a_marker_among_times_is_not_null(both):
     undeclared, declared = both(["2026-01-31", "2026-02-01", "NA"], "date")
     assert [values_of(rows.select(v.count())) for rows in (undeclared, declared)] == [[3], [2]]
+
+
+def test_concat_does_not_parse_times(both):
+    with pytest.raises(mr.UsageError, match="is string in one dataset of the union, and date in another"):
+        mr.concat(both(["2026-01-31"], "date")).sort("v")
 
 
 def test_types_select_a_column_by_its_schema(both):

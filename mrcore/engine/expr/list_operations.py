@@ -15,6 +15,7 @@ import operator
 from decimal import Context, Decimal
 from typing import Any
 
+from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expression_types import common, converted
 from mrcore.engine.expr.expressions import INT_MAX, LET, Call, Lit, Operation, mistyped
 from mrcore.engine.expr.list_values import ANY, checked, element, elements, shown
@@ -29,9 +30,10 @@ if TYPE_CHECKING:
 
     from mrcore.engine.expr.expressions import Expression
 
-KEEP_ELEMENTS = tuple(
-    [f"list.{name}" for name in ("slice", "padded_slice", "reverse", "sort", "unique", "decoded", "with_nulls")]
-)
+KEEP_ELEMENTS = (
+    "list.slice", "list.padded_slice", "list.reverse", "list.sort", "list.sort_parsed", "list.unique", "list.decoded",
+    "list.with_nulls",
+)  # fmt: skip
 """The operations that return a list with the same element type as their argument."""
 
 GIVE_FIELD = ("list.field", "list.struct_field")
@@ -264,6 +266,33 @@ def _sort(values: Any, descending: bool, nulls_last: bool, kind: str) -> list[An
     return [*ordered, *nulls] if nulls_last else [*nulls, *ordered]
 
 
+def _sort_parsed(
+    values: Any, parsed_type: str, form: str, descending: bool, nulls_last: bool, keeps_missing: bool, kind: str
+) -> list[Any]:
+    """Sorts strings by the floats or timestamps that they hold. Strings that hold none are ordered like nulls.
+
+    Args:
+        form: the separators of the floats, or the day/month order of the timestamps.
+        keeps_missing: those strings stay in the list. Otherwise nulls take their place.
+    """
+    from mrcore.formats.csv.csv_sample import replacements
+
+    def parse(text: str) -> Any:
+        if parsed_type == "timestamp":
+            return expressions.OPERATIONS["clamped_timestamp"].compute(text, form)
+        for old, new in replacements(form):
+            text = text.replace(old, new)
+        return expressions.OPERATIONS["to_float"].compute(text.strip())
+
+    pairs = [(None if text is None else parse(text), text) for text in elements(values, kind)]
+    ordered = sorted(
+        [pair for pair in pairs if pair[0] is not None], key=lambda pair: _key(pair[0]), reverse=descending
+    )
+    texts = [text for _, text in ordered]
+    missing = [text if keeps_missing else None for key, text in pairs if key is None]
+    return [*texts, *missing] if nulls_last else [*missing, *texts]
+
+
 def _unique(values: Any, kind: str) -> list[Any]:
     firsts: dict[object, Any] = {}
     for value in elements(values, kind):
@@ -304,6 +333,7 @@ OPERATIONS = {
     "cast": _operation("json", "json", _cast),
     "reverse": _operation("json", "json", lambda values, kind: elements(values, kind)[::-1]),
     "sort": _operation("json", "json", _sort, 2),
+    "sort_parsed": _operation("json string string", "json", _sort_parsed, 3, native=False),
     "unique": _operation("json", "json", _unique),
     "n_unique": _operation("json", "int", lambda values, kind: len(_unique(values, kind))),
     "with_nulls": Operation(("json", "json"), "json", _with_nulls, native=False),

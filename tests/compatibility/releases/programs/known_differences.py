@@ -9,6 +9,15 @@ KNOWN_DIFFERENCES = [
         "data frames and PostgreSQL. Previously, it was written as text.",
     ),
     KnownDifference(
+        (
+            "functions.map_after_when",
+            "missing_chains.when_then_comparison_with_the_marker",
+            "missing_chains.when_then_slice",
+            "missing_chains.when_then_zfill",
+        ),
+        "**`when` and `coalesce` of columns with `NA` give numbers,** as in 0.12.0.",
+    ),
+    KnownDifference(
         ("commands.offsets_against_the_local_day", "times.offsets_against_the_local_day"),
         "**Comparing a text column with a time [compares times](types.md#undeclared-time-columns), in UTC.**",
     ),
