@@ -19,6 +19,22 @@ if TYPE_CHECKING:
 
     F = TypeVar("F", bound=Callable[..., Any])
     E = TypeVar("E", bound="MrcoreError")
+    X = TypeVar("X", bound=BaseException)
+
+_LABELLED_NAME_MAX = 200  # characters; with the class and the code, a label fits the field of a worker's message
+
+
+class ErrorCode:
+    """The causes of errors by which mrcore decides what a job does next. No such decision reads a message."""
+
+    MISSING_COLUMN = "missing column"  # a plan names a column or a field that the rows lack
+    COLUMN_TYPE = "column type"  # a plan uses a column in a way that its type does not allow
+    READ_MISMATCH = "read mismatch"  # a reader met a value that does not fit the type of its column
+    PARSE_MISMATCH = "parse mismatch"  # an expression or a typed output met such a value in numeric text
+    ELEMENT_MISMATCH = "element mismatch"  # an element of a list, or a field of an object, does not fit its type
+    NEW_KEY = "new key"  # a JSON row has a key that is not a column of the output
+    UNREADABLE = "unreadable"  # an input cannot be opened or read, which may be temporary
+    UNDECODABLE = "undecodable"  # text is not valid in the encoding that its reader was given
 
 
 class MrcoreError(Exception):
@@ -44,7 +60,8 @@ class MrcoreError(Exception):
     _kept_work = ""  # the end of the message: what a failed job has kept, and how to continue or remove it
     _job_id = ""  # the failed job's ID in the history
     _mismatch = ""  # for a type error, its text without the lowered call; see type_error()
-    _columns: tuple[str, ...] = ()  # for a type error, the columns that the call reads
+    _code = ""  # an ErrorCode, if a decision depends on this error; read it with code_of()
+    _columns: tuple[str, ...] = ()  # the columns that the error concerns, if they are known
 
     def __str__(self) -> str:
         return f"{self._problem()}; {escape_controls(self._kept_work)}" if self._kept_work else self._problem()
@@ -294,21 +311,79 @@ def local_fault(error: E) -> E:
     return error
 
 
+def with_code(error: X, code: str, *columns: str) -> X:
+    """Sets the :class:`ErrorCode` and the columns of an exception of any class, and returns it."""
+    vars(error).update(_code=code, _columns=columns)
+    return error
+
+
+def with_code_of(cause: BaseException, error: X) -> X:
+    """Copies the code and the columns of ``cause`` to an error that replaces it, and returns that error.
+
+    ``raise error from cause`` needs no copy.
+    """
+    code, columns = code_of(cause)
+    return with_code(error, code, *columns)
+
+
+def code_of(error: BaseException) -> tuple[str, tuple[str, ...]]:
+    """Returns the :class:`ErrorCode` and the columns of an error, or else of its nearest cause that has a code."""
+    seen: set[int] = set()  # a user's exception may be its own cause
+    current: BaseException | None = error
+    while current is not None and id(current) not in seen:
+        seen.add(id(current))
+        # The descriptors are used because a user's exception may override any attribute.
+        fields = BaseException.__dict__["__dict__"].__get__(current)
+        if type(code := fields.get("_code")) is str and code and "_columns" in fields:
+            return code, fields["_columns"]
+        current = BaseException.__dict__["__cause__"].__get__(current)
+    return "", ()
+
+
+def unreadable(message: str) -> InputError:
+    """Returns the error for an input that cannot be opened or read. A served stream is restarted after it."""
+    return with_code(InputError(message), ErrorCode.UNREADABLE)
+
+
+def missing_column(message: str) -> UsageError:
+    """Returns the error for a plan that names an unknown column, which JSON rows after the sample may have."""
+    return with_code(UsageError(message), ErrorCode.MISSING_COLUMN)
+
+
+def wrong_column_type(message: str, *columns: str) -> UsageError:
+    """Returns the error for a plan that refuses the types of ``columns``, which rows after the sample may change."""
+    return with_code(UsageError(message), ErrorCode.COLUMN_TYPE, *columns)
+
+
 def type_error(subject: str, reason: str, columns: Iterable[str] = ()) -> UsageError:
     """Returns the UsageError for an operation that does not accept the types of ``columns``.
 
     ``subject`` is the call in its internal (lowered) form, or empty. The failing public method replaces it with the
     call that the user wrote; see :mod:`mrcore.dataflow.expr.type_errors`.
     """
-    error = UsageError(f"{subject}: {reason}" if subject else reason)
+    error = wrong_column_type(f"{subject}: {reason}" if subject else reason, *columns)
     error._mismatch = reason
-    error._columns = tuple(columns)
     return error
 
 
 def class_name(error: BaseException) -> str:
     """Returns the name of the error's nearest class in this module, with which another process can re-raise it."""
     return next((kind for kind in type(error).__mro__ if kind.__module__ == __name__), type(error)).__name__
+
+
+def label_of(error: BaseException) -> str:
+    """Returns the class name of a task's error, followed by ``:CODE`` and ``:COLUMN`` if it has them.
+
+    They share one field of a worker's message, because new fields would not reach the driver: a coordinator of an
+    earlier release drops them, and PBFT replicas would hash other bytes when they replay stored requests.
+    """
+    code, columns = code_of(error)
+    return ":".join([class_name(error), code, *map(labelled_name, columns[:1])]) if code else class_name(error)
+
+
+def labelled_name(column: str) -> str:
+    """Returns a column's name as it is in the error of a task that ran in another process."""
+    return plain_text(column)[:_LABELLED_NAME_MAX]
 
 
 def shown(path: bytes | str) -> str:

@@ -17,7 +17,7 @@ from mrcore.corpus.added_columns import add_column, check_new
 from mrcore.corpus.digests import file_digest
 from mrcore.corpus.steps import Classify, field_of, limit_of, name_of
 from mrcore.corpus.task import OWN
-from mrcore.errors import InputError, UsageError, did_you_mean, shown
+from mrcore.errors import InputError, UsageError, did_you_mean, shown, unreadable
 from mrcore.kernels.corpus.fasttext import Model, ModelError
 from mrcore.kernels.corpus.predictions import apply_predictions, send_predictions
 from mrcore.storage.filesystem.files import reading
@@ -93,7 +93,7 @@ def _locate_model(model: object) -> tuple[str, str]:
 
     if os.path.lexists(name) or not is_hub_name(name):
         remedy = "name a fastText file, such as lid.176.ftz, or a repository of the Hugging Face Hub"
-        raise InputError(f"cannot read the model: {shown(name)}: no such file: {remedy}")
+        raise unreadable(f"cannot read the model: {shown(name)}: no such file: {remedy}")
     return name, os.path.realpath(download_model(name, (".bin", ".ftz")))
 
 

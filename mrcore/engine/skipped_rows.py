@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from mrcore.errors import BadRecordError, MrcoreError, UserCodeError, plain_text
+from mrcore.errors import BadRecordError, MrcoreError, UserCodeError, code_of, plain_text, with_code
 from mrcore.storage.inputs.mapped import shown_name
 
 TYPE_CHECKING = False
@@ -95,25 +95,27 @@ class FailedRecords(msgspec.Struct, frozen=True, array_like=True):
         count: a batch counts as one record here.
         text: the message, which names the record; empty if only crashes are known.
         is_malformed: whether the error is a ``BadRecordError`` instead of a ``UserCodeError``.
+        code: the error's :class:`mrcore.errors.ErrorCode`, if it has one.
     """
 
     count: int
     text: str = ""
     user_traceback: str = ""
     is_malformed: bool = False
+    code: str = ""
 
     @classmethod
     def of(cls, error: MrcoreError) -> FailedRecords:
         """Describes one failure. The exception itself is not kept, because its frames hold the task's buffers."""
         traceback = error.user_traceback if isinstance(error, UserCodeError) else ""
-        return cls(1, plain_text(str(error)), traceback, isinstance(error, BadRecordError))
+        return cls(1, plain_text(str(error)), traceback, isinstance(error, BadRecordError), code_of(error)[0])
 
     def error(self, addition: str = "") -> MrcoreError:
         """Returns the error as an exception, with ``addition`` after its message."""
         text = "; ".join(filter(None, (self.text, addition)))
         if self.is_malformed:
-            return BadRecordError(text)
-        error = UserCodeError(text)
+            return with_code(BadRecordError(text), self.code)
+        error = with_code(UserCodeError(text), self.code)
         if self.user_traceback:
             error.user_traceback = self.user_traceback
             error.add_note(self.user_traceback)

@@ -26,7 +26,7 @@ from mrcore.errors import (
     SerializationError,
     UsageError,
     UserCodeError,
-    class_name,
+    label_of,
     plain_text,
 )
 from mrcore.storage.filesystem.files import open_standard, skip_syncs_for, take_sync_times
@@ -62,7 +62,7 @@ class Outcome(NamedTuple):
     counters: Mapping[str, int] = MappingProxyType({})
     result: bytes = b""
     failure: FailureClass | None = None
-    error: str = ""  # name of a class in mrcore.errors, or empty for an internal error
+    error: str = ""  # see mrcore.errors.label_of(); empty for an internal error
     text: str = ""
     user_traceback: str = ""
     traceback: str = ""
@@ -299,7 +299,7 @@ class Runner:
         record = getattr(error, "record", None)
         return Outcome(
             failure=FailureClass.CORRUPT_INPUT if lost else classify_failure(error),
-            error=class_name(error),
+            error=label_of(error),
             text=clipped(plain_text(str(error)), TEXT_MAX),
             user_traceback=clipped(plain_text(getattr(error, "user_traceback", "")), TRACEBACK_MAX),
             traceback=_traceback(),

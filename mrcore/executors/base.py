@@ -145,10 +145,15 @@ class Executor(Protocol):
 
 
 def error_of(name: str, text: str, traceback: str, user_traceback: str = "") -> errors.MrcoreError:
-    """Rebuilds an exception that a worker reported. An unknown class ``name`` gives an internal error."""
-    error_class = getattr(errors, name, None) if name else None
+    """Rebuilds an exception that a worker reported.
+
+    Args:
+        name: the result of :func:`mrcore.errors.label_of`. An unknown class gives an internal error.
+    """
+    class_name, *code_and_column = name.split(":", 2)
+    error_class = getattr(errors, class_name, None)
     if isinstance(error_class, type) and issubclass(error_class, errors.MrcoreError):
-        error = error_class(text)
+        error = errors.with_code(error_class(text), *code_and_column) if code_and_column else error_class(text)
     else:
         error = errors.MrcoreError(f"internal error in a task: {text}: run again with -v and report it")
     if isinstance(error, errors.UserCodeError) or (user_traceback and isinstance(error, errors.SerializationError)):

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from mrcore.errors import UsageError, did_you_mean
+from mrcore.errors import UsageError, did_you_mean, missing_column, wrong_column_type
 from mrcore.formats.row_form import PLAIN_TYPES, WIDE_DECIMALS
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.plan.nodes import Node, Order, Table, Write, rebuild
@@ -66,9 +66,11 @@ def write_in_folders(
     for name in by:
         if name not in columns_by_name:
             hint = f"the columns are {', '.join(columns_by_name)}"
-            raise UsageError(f"no column {name!r}{did_you_mean(name, columns_by_name, hint)}")
+            raise missing_column(f"no column {name!r}{did_you_mean(name, columns_by_name, hint)}")
         if columns_by_name[name].type not in PLAIN_TYPES:
-            raise UsageError(f"cannot partition by column {name!r}, which is not scalar: state its type in a schema")
+            raise wrong_column_type(
+                f"cannot partition by column {name!r}, which is not scalar: state its type in a schema", name
+            )
         if columns_by_name[name].type == "binary":
             raise UsageError(f"cannot partition by binary column {name!r}: convert it with cast(str)")
     if len(set(by)) < len(by) or len(by) == len(columns_by_name):

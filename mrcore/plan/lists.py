@@ -7,7 +7,7 @@ import functools
 from mrcore.engine.expr.expressions import Call, Col, Lit, columns_in, compact, fold, show
 from mrcore.engine.operators import row_spec
 from mrcore.engine.operators.row_spec import TypesOf, columns_used
-from mrcore.errors import UsageError, did_you_mean, type_error
+from mrcore.errors import ErrorCode, UsageError, did_you_mean, missing_column, type_error, with_code, wrong_column_type
 from mrcore.formats.row_form import Column, JsonLines
 from mrcore.plan.nodes import Explode, GroupBy, InSessions, InWindows, Select, Table, Where, cached_in_nodes, rebuild
 from mrcore.plan.properties import schema_of
@@ -43,14 +43,18 @@ def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_
     for name in names:
         if name not in schema:
             available = ", ".join(schema)
-            raise UsageError(f"no column {name!r}{did_you_mean(name, TypesOf(schema))}: the columns are {available}")
+            raise missing_column(
+                f"no column {name!r}{did_you_mean(name, TypesOf(schema))}: the columns are {available}"
+            )
         if (kind := schema[name].type) != "json":
             remedy = f": split it first: with_columns(mr.col({name!r}).str.split(' '))" if kind == "string" else ""
-            raise UsageError(f"explode() needs lists, but column {name!r} is {kind}{remedy}")
+            raise wrong_column_type(f"explode() needs lists, but column {name!r} is {kind}{remedy}", name)
         shape = shape_of(schema.field(name).lineage)
         if isinstance(shape, dict):
             field = f"{name}.{next(iter(shape), 'key')}"
-            raise UsageError(f"explode() needs lists, but column {name!r} has objects: name a field, as in {field!r}")
+            raise wrong_column_type(
+                f"explode() needs lists, but column {name!r} has objects: name a field, as in {field!r}", name
+            )
         element_columns.append(Column(name, type_of_shape(shape_of_elements(shape))))
         inferred_fields = list(_inferred_fields(shape_of_elements(shape), (name,)))[:FIELDS_MAX]
         inner += {column.name: column for column in (*inferred_fields, *_stated_fields(name, schema.inner))}.values()
@@ -224,7 +228,7 @@ def _type_of_field(objects: Value, key: str) -> str:
         return "json"
     if key not in shape:
         hint = f"the fields are {', '.join(shape)}; if the first JSON rows lack the field, declare it with types="
-        raise type_error(call, f"no such field{did_you_mean(key, shape, hint)}")
+        raise with_code(type_error(call, f"no such field{did_you_mean(key, shape, hint)}"), ErrorCode.MISSING_COLUMN)
     return type_of_shape(shape[key])
 
 

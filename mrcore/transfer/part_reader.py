@@ -11,7 +11,7 @@ import contextlib
 import threading
 import time
 
-from mrcore.errors import CorruptionError, InputError, MrcoreError, ProtocolError, shown
+from mrcore.errors import CorruptionError, InputError, MrcoreError, ProtocolError, shown, unreadable
 from mrcore.storage.outputs.checked_parts import CheckedFile
 from mrcore.transfer.connection_pool import keep_connection, take_connection
 from mrcore.transfer.remote_reader import CONNECTION_ERRORS, RETRY_TIMEOUT_S, DataConnection, PortReader
@@ -141,7 +141,7 @@ class PartReader:
                 failures += 1
                 tried_all = failures % len(self._addresses) == 0
                 if len(bad_copies) == len(self._addresses) or (tried_all and time.monotonic() >= deadline):
-                    raise InputError(
+                    raise unreadable(
                         f"cannot read: {shown(self._path)}: no worker serves it: {error}: check that 'mrcore cluster "
                         "ls' still lists it, and start the workers that hold its parts"
                     ) from error

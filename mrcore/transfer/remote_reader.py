@@ -11,7 +11,7 @@ import socket
 import threading
 import time
 
-from mrcore.errors import AuthenticationError, InputError, MrcoreError, ProtocolError, shown
+from mrcore.errors import AuthenticationError, MrcoreError, ProtocolError, shown, unreadable
 from mrcore.net.port_tls import binding_of, dialler_context
 from mrcore.storage.inputs.mapped import changed
 from mrcore.wire.cluster_fields import PLAIN
@@ -97,7 +97,7 @@ class PortReader:
                 except CONNECTION_ERRORS as error:
                     self.close()
                     if is_new and time.monotonic() >= deadline:
-                        raise InputError(
+                        raise unreadable(
                             f"cannot read: {shown(self._path)}: the worker on {self.file.host} does not answer: "
                             f"{error}: start it, and run the job again"
                         ) from error

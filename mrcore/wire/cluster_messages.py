@@ -182,7 +182,7 @@ class AttemptFailed(_AttemptMessage, frozen=True, tag="attempt_failed"):
     """The attempt ended without an output. The sender clips long texts."""
 
     failure: FailureClass
-    error: ErrorName  # name of a class in mrcore.errors; empty for an internal error
+    error: ErrorName  # see mrcore.errors.label_of(); empty for an internal error
     text: Text  # one line: what, where, what to do
     user_traceback: Traceback = ""  # the user's own frames, if a function of theirs raised
     traceback: Traceback = ""  # the frames of mrcore

@@ -17,7 +17,15 @@ from mrcore.cli.arguments.options import add_common, add_verb, check_input_and_o
 from mrcore.cli.arguments.server_options import add_server_output, names_server
 from mrcore.cli.parser import Commands
 from mrcore.cli.printing.output import check_open
-from mrcore.errors import InputError, MrcoreError, OutputExistsError, UsageError, UserCodeError, did_you_mean, shown
+from mrcore.errors import (
+    MrcoreError,
+    OutputExistsError,
+    UsageError,
+    UserCodeError,
+    did_you_mean,
+    shown,
+    unreadable,
+)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -426,7 +434,7 @@ def _module_of(arguments: argparse.Namespace, *, wants_class: bool = False) -> t
     if standard_input.is_named(os.fsencode(path)):
         path = f"/dev/fd/{standard_input.descriptor()}"
     if not os.path.exists(path) or os.path.isdir(path):
-        raise InputError(f"cannot read: {shown(path)}: no such file: name a Python file with a job in it")
+        raise unreadable(f"cannot read: {shown(path)}: no such file: name a Python file with a job in it")
     has_name = not path.startswith("/dev/fd/") and not is_stream(os.fsencode(path))
     if has_name and not path.endswith(".py"):
         remedy = "name a file that ends in .py"

@@ -18,7 +18,7 @@ from mrcore.cli.rows.row_steps import (
     name_and_direction,
     split_names,
 )
-from mrcore.errors import UsageError, did_you_mean
+from mrcore.errors import UsageError, did_you_mean, missing_column
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -153,7 +153,7 @@ def _order_of(arguments: argparse.Namespace, by: list[str], results: list[str]) 
             name = name.replace(":", "_")
         if name not in columns:
             remedy = f"write one of {', '.join(columns)}, with :desc for descending order"
-            raise UsageError(f"--sort: the result has no column {name!r}{did_you_mean(name, columns, remedy)}")
+            raise missing_column(f"--sort: the result has no column {name!r}{did_you_mean(name, columns, remedy)}")
         order.setdefault(name, direction == "desc" if direction else has_top and name in results)
     return order
 

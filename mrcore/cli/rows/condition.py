@@ -20,7 +20,7 @@ import re
 from mrcore.base.tuples import NamedTuple
 from mrcore.dataflow.expr.expressions import Expr, col, lit
 from mrcore.engine.expr.expressions import columns_in
-from mrcore.errors import UsageError, did_you_mean
+from mrcore.errors import ErrorCode, UsageError, did_you_mean, with_code, with_code_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -283,7 +283,7 @@ class _Parser:
             remedy = (
                 ": only text and dates belong in single quotes, and --type COLUMN=TYPE changes the type of a column"
             )
-            raise self._error(token, problem + (remedy if separator else "")) from None
+            raise with_code_of(error, self._error(token, problem + (remedy if separator else ""))) from None
 
     def _expected(self, expected: str) -> UsageError:
         """Returns the error for an unexpected next token, with a hint for common mistakes."""
@@ -303,13 +303,15 @@ class _Parser:
         if longer_names := [
             column for column in self._columns if self._text.startswith(column, token.at) and len(column) > len(name)
         ]:
-            return self._error(token, f'no column {name!r}: put the name in double quotes, as in "{longer_names[0]}"')
+            problem = f'no column {name!r}: put the name in double quotes, as in "{longer_names[0]}"'
+            return with_code(self._error(token, problem), ErrorCode.MISSING_COLUMN)
         remedy = f"the columns are {', '.join(self._columns)}" if self._columns else "the input has no rows"
         if self._columns and self._may_have_more:
             remedy += f"; {late_key_remedy(name)}"
         if token.kind == "word" and self._text[: token.at].strip():
             remedy = f"put text in single quotes, as in '{name}'; {remedy}"
-        return self._error(token, f"no column {name!r}{did_you_mean(name, self._columns, remedy)}")
+        problem = f"no column {name!r}{did_you_mean(name, self._columns, remedy)}"
+        return with_code(self._error(token, problem), ErrorCode.MISSING_COLUMN)
 
     def _error(self, token: _Token, problem: str) -> UsageError:
         """Returns a UsageError that gives the position of ``token`` and quotes the condition from there."""

@@ -10,7 +10,7 @@ from mrcore.cli.arguments.options import add_common, add_verb
 from mrcore.cli.arguments.row_options import add_partition_by, add_rows, rows_of
 from mrcore.cli.arguments.server_options import add_server_output, names_server
 from mrcore.cli.parser import Commands
-from mrcore.errors import UsageError, did_you_mean
+from mrcore.errors import UsageError, did_you_mean, missing_column
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -117,5 +117,7 @@ def _tables(arguments: argparse.Namespace) -> list[Table]:
     for declaration in arguments.type:
         name = declaration.rpartition("=")[0]
         if name not in all_names:
-            raise UsageError(f"--type {declaration}: no column {name!r} in either file{did_you_mean(name, all_names)}")
+            raise missing_column(
+                f"--type {declaration}: no column {name!r} in either file{did_you_mean(name, all_names)}"
+            )
     return tables

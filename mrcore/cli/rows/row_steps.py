@@ -8,7 +8,7 @@ from __future__ import annotations
 import argparse
 import re
 
-from mrcore.errors import UsageError, did_you_mean
+from mrcore.errors import UsageError, did_you_mean, missing_column, wrong_column_type
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -174,8 +174,8 @@ def check_column(flag: str, name: str, known: Sequence[str], rows: Rows) -> None
     if known and may_have_extra_keys(rows.plan):
         remedy += f"; {late_key_remedy(name)}"
     if name.isdecimal() and 0 < int(name[:9]) <= len(known):  # a column position, as in cut
-        raise UsageError(f"{flag}: no column {name!r}: write its name, {known[int(name) - 1]!r}, not its position")
-    raise UsageError(f"{flag}: no column {name!r}{did_you_mean(name, known, remedy)}")
+        raise missing_column(f"{flag}: no column {name!r}: write its name, {known[int(name) - 1]!r}, not its position")
+    raise missing_column(f"{flag}: no column {name!r}{did_you_mean(name, known, remedy)}")
 
 
 def _order_of(rows: Rows, sort_options: Sequence[str], input_columns: Sequence[str]) -> dict[str, bool]:
@@ -229,8 +229,8 @@ def _check_comparable(flag: str, rows: Rows, name: str, remedy: str) -> None:
     except UsageError:
         fields = [field for field in field_names(rows) if field.startswith(f"{name}.")]
         field_hint = f", or name a field of it, such as {fields[-1]}" if fields else ""
-        raise UsageError(
-            f"{flag} cannot compare the values of {name!r}, which are not scalar: {remedy}{field_hint}"
+        raise wrong_column_type(
+            f"{flag} cannot compare the values of {name!r}, which are not scalar: {remedy}{field_hint}", name
         ) from None
 
 

@@ -13,7 +13,7 @@ from mrcore.connectors.postgres.statements import NULL_KEY, REPLACES, RowLayout,
 from mrcore.connectors.postgres.tables import check_name, listed, literal, read_table, version_query
 from mrcore.connectors.sinks import SinkContext, SinkCursor, StreamSink
 from mrcore.engine.column_names import BOUNDS
-from mrcore.errors import Unavailable, UsageError, did_you_mean, shown
+from mrcore.errors import Unavailable, UsageError, did_you_mean, missing_column, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -49,7 +49,7 @@ class PostgresSink(StreamSink):
         for name in layout.key:
             if name not in names:
                 remedy = did_you_mean(name, names, f"choose key= among {shown(', '.join(names))}")
-                raise UsageError(f"write_postgres() has no column {name!r}{remedy}")
+                raise missing_column(f"write_postgres() has no column {name!r}{remedy}")
             if layout.key.count(name) > 1:
                 raise UsageError(f"key= has the column {name!r} twice: remove one")
         self.name = f"PostgreSQL table {table}" + (f" of {shown(address.database)}" if address.database else "")

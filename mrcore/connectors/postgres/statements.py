@@ -9,7 +9,7 @@ import xxhash
 from mrcore.connectors.postgres.column_types import conversion
 from mrcore.connectors.postgres.tables import listed, quoted
 from mrcore.engine.column_names import BOUNDS
-from mrcore.errors import UsageError, shown
+from mrcore.errors import UsageError, shown, wrong_column_type
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -221,9 +221,10 @@ def _conversions(table: Table, layout: RowLayout, place: str) -> dict[str, str]:
             raise UsageError(f"the table generates the column {column.name!r} itself: {place}: drop() it")
         text = conversion(column, target)
         if text is None:
-            raise UsageError(
+            raise wrong_column_type(
                 f"column {column.name!r} is {column.type} in the rows, but {shown(target.declared)} in the table: "
-                f"{place}: cast() it, or change the table's column to {column.created}"
+                f"{place}: cast() it, or change the table's column to {column.created}",
+                column.name,
             )
         conversions[column.name] = text
     return conversions

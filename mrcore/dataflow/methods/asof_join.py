@@ -19,7 +19,7 @@ from mrcore.dataflow.methods.row_methods import column
 from mrcore.engine.analytic.steps import Asof, SingleJoin
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.keyed.steps import DELETED
-from mrcore.errors import UsageError
+from mrcore.errors import UsageError, wrong_column_type
 from mrcore.formats.row_form import NUMBERS, WIDE_TYPES
 from mrcore.kernels.analytic.asof_join import STRATEGIES
 from mrcore.kernels.values.cell_types import scale_of
@@ -122,9 +122,10 @@ def join_asof(
     by_columns = [_equal_keys((left, right), pair) for pair in zip(*by, strict=True)]
     left_on, right_on = _search_columns((left, right), times)
     if left.field(left_on).column.type in ("string", "binary") and (strategy == "nearest" or tolerance is not None):
-        raise UsageError(
+        raise wrong_column_type(
             f"join_asof(): {times[0]!r} is text, but strategy='nearest' and tolerance= need numbers or times: "
-            "convert the column with timestamp()"
+            "convert the column with timestamp()",
+            times[0],
         )
     distance = None if tolerance is None else _distance(tolerance, left, left_on, times[0])
     right_by = tuple([name for _, name in by_columns])
@@ -189,9 +190,8 @@ def _unify_key_types(sides: Sides, columns: list[str], names: Sequence[str]) -> 
         return columns
     if all(kind in NUMBERS for kind in kinds):
         return [side.column_for(column(name).cast(float)) for side, name in zip(sides, columns, strict=True)]
-    raise UsageError(
-        f"join keys differ in type: {names[0]!r} is {kinds[0]}, and {names[1]!r} is {kinds[1]}: convert one with cast()"
-    )
+    problem = f"join keys differ in type: {names[0]!r} is {kinds[0]}, and {names[1]!r} is {kinds[1]}"
+    raise wrong_column_type(f"{problem}: convert one with cast()", *names)
 
 
 def _distance(tolerance: Any, left: OperandColumns, name: str, display_name: str) -> int | float:
@@ -202,7 +202,9 @@ def _distance(tolerance: Any, left: OperandColumns, name: str, display_name: str
     unit_us = unit_lengths.get(unit or kind)
     if isinstance(tolerance, str | datetime.timedelta):
         if unit_us is None:
-            raise UsageError(f"join_asof(tolerance={tolerance!r}): {display_name!r} is of type {kind}: write a number")
+            raise wrong_column_type(
+                f"join_asof(tolerance={tolerance!r}): {display_name!r} is of type {kind}: write a number", display_name
+            )
         distance = Decimal(parse_duration(tolerance, "tolerance")) / unit_us
     elif unit_us == 1:
         raise UsageError(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from mrcore.dataflow.methods.column_checks import check_column, check_keys_of, types_of
 from mrcore.engine.functions.implied_rows import WORD
-from mrcore.errors import UsageError
+from mrcore.errors import UsageError, wrong_column_type
 from mrcore.plan.properties import columns_of, element_type, fields_of
 from mrcore.plan.word_rows import Documents
 
@@ -41,6 +41,6 @@ def words_of_rows(name: str, rows: Node, column: object, by: object, keys: KeyEx
     check_column(column, types)
     if types is not None and types[column] != "string":
         remedy = f"read it with types={{{column!r}: str}}, or convert it with cast(str)"
-        raise UsageError(f"{name}() needs text, but the column {column!r} is {types[column]}: {remedy}")
+        raise wrong_column_type(f"{name}() needs text, but the column {column!r} is {types[column]}: {remedy}", column)
     check_keys_of(rows, names)
     return Documents(rows, column, names, keys).words()

@@ -8,7 +8,7 @@ from typing import Any, Literal, cast, overload
 
 from mrcore.dataflow.arguments import Path, explains_methods, require_function
 from mrcore.dataflow.executors import with_limits
-from mrcore.errors import UsageError, did_you_mean
+from mrcore.errors import UsageError, did_you_mean, missing_column, wrong_column_type
 from mrcore.plan.properties import columns_of, element_type
 
 TYPE_CHECKING = False
@@ -276,7 +276,7 @@ def _with_attributes(
             remedy = did_you_mean(
                 source_value, names, f"choose {argument}= among {', '.join(names)}, or write mr.lit(...)"
             )
-            raise UsageError(f"write_kafka() has no column {source_value!r}{remedy}")
+            raise missing_column(f"write_kafka() has no column {source_value!r}{remedy}")
         value = column(source_value) if isinstance(source_value, str) else source_value
         if not isinstance(value, Expr) or not (selected := columns_of(rows.select(value=value).plan)):
             raise UsageError(f"write_kafka() needs a column name or an expression in {argument}=, got {source_value!r}")
@@ -287,7 +287,9 @@ def _with_attributes(
     if timestamp is not None:
         value, kind = resolve("timestamp", timestamp)
         if not kind.startswith(("int", "date", "timestamp")):
-            raise UsageError(f"write_kafka(timestamp={timestamp!r}) has the type {kind}: cast() it to a timestamp")
+            raise wrong_column_type(
+                f"write_kafka(timestamp={timestamp!r}) has the type {kind}: cast() it to a timestamp"
+            )
         attributes[TIMESTAMP] = value if kind.startswith("int") else value.dt.epoch("ms")
     sources = {} if headers is None else {HEADERS: headers}
     if isinstance(headers, Mapping | list | tuple):
@@ -299,7 +301,7 @@ def _with_attributes(
     for name, source in sources.items():
         value, kind = resolve("headers", source)
         if name == HEADERS and kind not in ("string", "json"):
-            raise UsageError(
+            raise wrong_column_type(
                 f"write_kafka(headers={source!r}) has the type {kind}, but a column that holds all headers must be "
                 "string or json: to send the column as one header, put its name in a list"
             )
@@ -350,7 +352,7 @@ def _fit_to_message_form(dataset: Dataset[Any], form: MessageForm) -> tuple[Data
     for name in form.key:
         if names and name not in names:
             remedy = did_you_mean(name, names, f"choose key= among {', '.join(names)}")
-            raise UsageError(f"write_kafka() has no column {name!r}{remedy}")
+            raise missing_column(f"write_kafka() has no column {name!r}{remedy}")
     if names and form.format == "text":
         value_columns = names if len(names) == 1 else [name for name in names if name not in form.key]
         if len(value_columns) != 1:

@@ -12,7 +12,7 @@ from mrcore.dataflow.arguments import Path, path_of, require_function
 from mrcore.dataflow.external_sinks import sink_for, staged_write
 from mrcore.dataflow.sink import Sink, in_memory
 from mrcore.engine.column_names import BOUNDS
-from mrcore.errors import UsageError, did_you_mean
+from mrcore.errors import UsageError, did_you_mean, missing_column
 from mrcore.plan.nodes import Node, Write
 from mrcore.plan.properties import columns_of, element_type
 
@@ -130,7 +130,7 @@ def checked_key(caller: str, plan: Node, key: str | Sequence[str]) -> tuple[str,
     for name in key_columns:
         if name not in names:
             remedy = did_you_mean(name, names, "give the key columns with key=")
-            raise UsageError(f"{caller} has no column {name!r}{remedy}")
+            raise missing_column(f"{caller} has no column {name!r}{remedy}")
     return key_columns
 
 

@@ -9,7 +9,7 @@ import time
 
 from mrcore.distributed.datasets.dataset_writer import check_name
 from mrcore.distributed.driver.question import ask
-from mrcore.errors import CorruptionError, InputError, OutputExistsError, shown
+from mrcore.errors import CorruptionError, InputError, OutputExistsError, shown, unreadable
 from mrcore.storage.filesystem.files import publish, writing
 from mrcore.storage.filesystem.removal import remove_tree
 from mrcore.storage.inputs.remote_files import CLUSTER, FoundFile, RemoteFile
@@ -63,7 +63,7 @@ def _find(cluster: Cluster, name: str) -> DatasetFound:
         if not lost:
             return dataset
         if time.monotonic() >= deadline:
-            raise InputError(
+            raise unreadable(
                 f"cannot read: cluster:{name}: no worker has an intact copy of {len(lost)} of its parts, such as "
                 f"{lost[0]}: start the workers that held them; if they are running, write the dataset again"
             )

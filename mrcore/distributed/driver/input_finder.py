@@ -12,7 +12,7 @@ import msgspec
 from mrcore.distributed.datasets.dataset_finder import find_parts
 from mrcore.distributed.driver.cluster_place import cluster_at
 from mrcore.distributed.driver.question import ask
-from mrcore.errors import InputError, shown
+from mrcore.errors import InputError, shown, unreadable
 from mrcore.plan.options import ClusterPlace
 from mrcore.storage.inputs import remote_files
 from mrcore.storage.inputs.remote_files import CLUSTER, FoundFile, RemoteFile
@@ -60,7 +60,7 @@ def use_default_cluster_inputs() -> None:
 def _ask(cluster: Cluster, question: FindInputs) -> InputList:
     """Returns the files at a path on a worker's host. Raises InputError if they cannot be listed."""
     location = shown(b"%s:%s" % (question.host.encode(), question.path))
-    timeout_error = InputError(f"cannot read: {location}: no answer: check that a worker is running there")
+    timeout_error = unreadable(f"cannot read: {location}: no answer: check that a worker is running there")
     reply = ask(cluster, question, InputsFound, FIND_S, timeout_error)
     if reply.error:
         raise InputError(f"{location}: {reply.error}")

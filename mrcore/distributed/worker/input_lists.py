@@ -15,7 +15,7 @@ import time
 
 import msgspec
 
-from mrcore.errors import CorruptionError, InputError, MrcoreError, shown
+from mrcore.errors import CorruptionError, InputError, MrcoreError, shown, unreadable
 from mrcore.formats.discovery.growing import FILES_MAX, without_incomplete_lines
 from mrcore.formats.discovery.inputs import Input, find_inputs, packing_for_others
 from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
@@ -102,7 +102,7 @@ class InputLists:
         files = []
         for file in find_inputs([path], raw=True):
             if file.state is None:
-                raise InputError(
+                raise unreadable(
                     f"cannot read: {shown(file.path)}: a pipe on another machine cannot be an input: save its data "
                     "as a file first"
                 )

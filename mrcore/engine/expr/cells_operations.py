@@ -19,6 +19,7 @@ from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expressions import ON_CELLS, Call, Lit, Operation, function_of_call, show
 from mrcore.engine.expr.list_operations import GIVE_FIELD
 from mrcore.engine.expr.wide_values import WIDEN
+from mrcore.errors import with_code_of
 from mrcore.formats.json.json_text import exact_text, field_text, row_text
 from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.kernels.expr import list_functions
@@ -164,7 +165,7 @@ def _python_fallback(call: Call) -> Callable[..., Any]:
             return compute(values)
         except OverflowError as error:
             reasons = [str(error).removeprefix(prefix)] if str(error).startswith(prefix) else []
-            raise OverflowError(*reasons) from None
+            raise with_code_of(error, OverflowError(*reasons)) from None
 
     return compute_row
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from mrcore.engine.functions.row_functions import value_of_column
+from mrcore.errors import with_code_of
 from mrcore.kernels.values.cell_types import logical_type
 
 TYPE_CHECKING = False
@@ -39,7 +40,7 @@ class Exploded:
             try:
                 lists.append(self._elements(values, kind, len(lists[0]) if lists else None))
             except OverflowError as error:
-                raise OverflowError(f"explode({column.name!r}): {error}") from None
+                raise with_code_of(error, OverflowError(f"explode({column.name!r}): {error}")) from None
         if not lists[0] and (step.keep_nulls if value_of_column(row, names[0]) is None else step.empty_as_null):
             lists = [[None]] * len(names)
         return (row | dict(zip(names, values, strict=True)) for values in zip(*lists, strict=True))

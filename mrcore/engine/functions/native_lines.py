@@ -15,7 +15,7 @@ import re
 from decimal import Decimal
 from typing import Any, cast
 
-from mrcore.errors import BadRecordError
+from mrcore.errors import BadRecordError, ErrorCode, with_code
 from mrcore.kernels.values.value import DECIMALS, dicts_of, read_value
 from mrcore.storage.outputs.documents import unescape
 
@@ -151,7 +151,7 @@ def decoded(read: Callable[[bytes], Any], encoding: str, line: bytes) -> Any:
     try:
         text = key.decode(encoding)
     except UnicodeDecodeError as error:
-        raise BadRecordError(f"not {encoding}: {key!r}: {OTHER_ENCODING}") from error
+        raise with_code(BadRecordError(f"not {encoding}: {key!r}: {OTHER_ENCODING}"), ErrorCode.UNDECODABLE) from error
     return (text, element[1]) if isinstance(element, tuple) else text
 
 

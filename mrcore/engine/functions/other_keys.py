@@ -10,7 +10,7 @@ import json
 from typing import Any
 
 from mrcore.engine.functions.row_makers import RowMaker
-from mrcore.errors import UsageError
+from mrcore.errors import ErrorCode, UsageError, with_code
 from mrcore.formats.row_form import CARRIED_KEYS, Column
 
 
@@ -52,7 +52,8 @@ class RefusedKeys(KeysOfText):
 
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
         key = min(json.loads(row[self.name]))
-        raise ValueError(f"a row has a key that is not a column: {key!r}: state its type when the files are read")
+        error = ValueError(f"a row has a key that is not a column: {key!r}: state its type when the files are read")
+        raise with_code(error, ErrorCode.NEW_KEY)
 
 
 class CarriedKeys(KeysAsText):

@@ -15,7 +15,7 @@ from mrcore.engine.expr.expressions import INT_MAX, Expression, function_of
 from mrcore.engine.expr.wide_values import key_of
 from mrcore.engine.python.literals import literal
 from mrcore.engine.value_pickles import dumps, loads
-from mrcore.errors import UsageError
+from mrcore.errors import ErrorCode, UsageError, with_code
 from mrcore.formats.arrow.arrow_types import TEXT, is_text_in_output
 from mrcore.formats.csv.csv_header import encode_below_header
 from mrcore.formats.json.json_text import exact_text, json_encoder, text_in_json
@@ -176,7 +176,8 @@ class CsvLine:
         if len(row) > len(self.names):
             extra_key = next(key for key in row if key not in self.names)
             remedy = f"state its type when the files are read, as in --type {extra_key}=string"
-            raise ValueError(f"a row has a key that is not a column: {extra_key!r}: {remedy}")
+            error = ValueError(f"a row has a key that is not a column: {extra_key!r}: {remedy}")
+            raise with_code(error, ErrorCode.NEW_KEY)
         return encode_below_header([row[name] for name in self.names], self.names, self.delimiter)
 
 

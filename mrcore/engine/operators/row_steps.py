@@ -35,7 +35,7 @@ from mrcore.engine.expr.expressions import (
 )
 from mrcore.engine.operators.row_spec import RowStep, Select, Where
 from mrcore.engine.operators.value_maps import MAPPED_MIN, VALUE_MAP, bind_value_map, with_value_maps
-from mrcore.errors import BudgetError
+from mrcore.errors import BudgetError, ErrorCode, with_code, with_code_of
 from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.kernels.base.memory import BATCH_MEMORY_DEFAULT, BATCH_MEMORY_LIMIT, TASK_MEMORY, BatchTooLargeError
 from mrcore.kernels.expr.compute import Computer
@@ -156,9 +156,10 @@ class RowProgram:
         except OverflowError as error:
             call: Any = self._step_expressions[error.args[0]]
             if call.operation in PARSES:
-                raise OverflowError(not_a_number(call, *error.args[1:])) from None
+                raise with_code(OverflowError(not_a_number(call, *error.args[1:])), ErrorCode.PARSE_MISMATCH) from None
             is_decimal = self._gives_decimal[error.args[0]]
-            raise OverflowError(out_of_range(call, *error.args[1:], is_decimal=is_decimal)) from None
+            message = out_of_range(call, *error.args[1:], is_decimal=is_decimal)
+            raise with_code_of(error, OverflowError(message)) from None
         if self.computer.failures:  # date(x) and timestamp(x) fail on the same values, which count once
             failures_by_kind = {
                 kind_of_failures(self._step_expressions[failure[0]]): failure

@@ -22,7 +22,16 @@ from mrcore.base.terminal import escape_controls
 from mrcore.engine.expr.expressions import RefusedValue
 from mrcore.engine.interruption import Interrupted, noop_signal_handler
 from mrcore.engine.python.user_remedies import remedy_for
-from mrcore.errors import BadRecordError, BudgetError, DiskFullError, MrcoreError, UserCodeError, plain_text, shown
+from mrcore.errors import (
+    BadRecordError,
+    BudgetError,
+    DiskFullError,
+    MrcoreError,
+    UserCodeError,
+    plain_text,
+    shown,
+    with_code_of,
+)
 from mrcore.kernels.base.memory import others_limit
 from mrcore.kernels.python.chain import YieldError
 from mrcore.kernels.python.groups import ValuesReadError
@@ -110,7 +119,7 @@ class UserErrors:
             case RefusedValue():  # without a record, only UserCodeError lets a stream skip the row
                 value_error = (UserCodeError if record() is None else BadRecordError)(f"{shown(str(error))}: {where()}")
                 value_error.record = record()
-                raise value_error from None
+                raise with_code_of(error, value_error) from None
             case ValuesReadError():
                 raise _wrapped(error, str(error), where, record) from error
             case RecordTooLarge():

@@ -11,6 +11,7 @@ from mrcore.base.findings import Findings
 from mrcore.engine.operators.row_spec import Clock, Explode, Select, Where
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.engine.skipped_rows import OFFSET, SkippedRow
+from mrcore.errors import with_code_of
 from mrcore.formats.row_form import Columnar
 from mrcore.kernels.values.columns import Columns
 
@@ -45,8 +46,8 @@ class FailingRows:
         """Whether any row can make the steps fail."""
         return self._pipeline.may_fail
 
-    def find(self, batch: Columns) -> list[tuple[int, str]]:
-        """Bisects a batch, and returns the index and error message of each failing row, in ascending order."""
+    def find(self, batch: Columns) -> list[tuple[int, OverflowError]]:
+        """Bisects a batch, and returns the index and error of each failing row, in ascending order."""
         failures = []
         ranges = [(0, batch.rows)]
         with Findings():  # discard warnings about values that become null, which the real run reports
@@ -57,7 +58,7 @@ class FailingRows:
                         pass
                 except OverflowError as error:
                     if stop - start == 1:
-                        failures.append((start, str(error)))
+                        failures.append((start, with_code_of(error, OverflowError(str(error)))))  # without its frames
                     else:
                         ranges += [((start + stop) // 2, stop), (start, (start + stop) // 2)]
         return failures
@@ -101,9 +102,9 @@ class FailingRowSkipper:
         """Yields the slices of each batch between its failing rows, and counts and logs the failing rows."""
         for batch in reader.batches(span):
             start = 0
-            for index, reason in failing.find(batch):
+            for index, error in failing.find(batch):
                 if reader.skipped + self.skipped >= self._source.skips:
-                    raise OverflowError(reason)
+                    raise error
                 if index > start:
                     yield failing.rows_of(batch, start, index)
                 start = index + 1
@@ -112,6 +113,6 @@ class FailingRowSkipper:
                 if not self._log.is_full:
                     byte = -1 if isinstance(self._source.form, Columnar) else position
                     byte, unit = (byte, "row") if span.messages is None else (-1, OFFSET)
-                    self._log.add(SkippedRow(path, position, byte, -1, unit, "", reason, b""))
+                    self._log.add(SkippedRow(path, position, byte, -1, unit, "", str(error), b""))
             if start < batch.rows:
                 yield failing.rows_of(batch, start, batch.rows)

@@ -8,7 +8,7 @@ import msgspec
 
 from mrcore.base.findings import Kind, report
 from mrcore.engine.column_names import HIDDEN
-from mrcore.errors import BadRecordError, InputError, did_you_mean, shown
+from mrcore.errors import BadRecordError, ErrorCode, InputError, did_you_mean, shown, with_code
 from mrcore.formats.csv.csv_header import Header, delimiter_hint, fill_row, read_header, reader_of
 from mrcore.formats.row_form import NUMBERS, Column, PairLines
 from mrcore.formats.schemas.time_formats import TIMES, formats_of, remedy_for_time
@@ -53,6 +53,7 @@ _FINDINGS = {
     ),
 }
 _SHOWN_BYTES = 80  # the maximum bytes of a malformed value or row to quote in a message
+_TYPE_FAULTS = ("other type", "too large", "zeros first")
 _QUOTE_FAULTS = ("bare quote", "after quote", "open quote")
 
 
@@ -157,7 +158,8 @@ class CsvRows:
             )
         value = self._value_at(line[offset:])
         remedy = self._remedy_for_value(fault, self._wanted[reader.fault_column], value.decode(errors="replace"))
-        return BadRecordError(f"{reason}: {location}, column {name}: {_quoted(value)}: {remedy}")
+        error = BadRecordError(f"{reason}: {location}, column {name}: {_quoted(value)}: {remedy}")
+        return with_code(error, ErrorCode.READ_MISMATCH, name) if fault in _TYPE_FAULTS else error
 
     def _value_at(self, text: bytes) -> bytes:
         """Returns the field at the start of ``text``, without its quotes."""

@@ -10,7 +10,7 @@ import msgspec
 
 from mrcore.base.findings import Kind, report
 from mrcore.base.urls import is_url
-from mrcore.errors import BadRecordError, BudgetError, shown
+from mrcore.errors import BadRecordError, BudgetError, ErrorCode, shown, with_code
 from mrcore.formats.codecs.decompression import reader_of, text_reader
 from mrcore.formats.discovery.inputs import STREAM
 from mrcore.formats.json.json_documents import LinesOfDocuments, is_document, read_up_to
@@ -47,6 +47,7 @@ _FAULTS = {
     "bad escape": "an invalid JSON escape, or half of a surrogate pair",
     "control": "an unescaped control character in a string",
 }
+_TYPE_FAULTS = ("other type", "too large", "inexact")
 _ROUNDED = Kind(
     "numbers_respelled", "numbers lose digits as floats", "--type COLUMN=string keeps the values as they are written"
 )
@@ -144,7 +145,7 @@ class JsonRows:
         if column.path:
             location += f", column {column.name}"
         excerpt = _value_in(self._reader.excerpt(max(reader.next, reader.fault_at - 1), 4 * SHOWN_BYTES))
-        if fault in ("other type", "too large", "inexact"):
+        if fault in _TYPE_FAULTS:
             remedy = _remedy(column, fault, excerpt) + self._or_skip
         elif fault == "duplicate":
             remedy = f"keep the last value with --duplicates last (duplicates='last'), or fix the line{self._or_skip}"
@@ -159,9 +160,10 @@ class JsonRows:
                     remedy = "this file has an array or multi-line objects, unlike the files that were sampled: "
                     remedy += "list this file as the first input, before the prefix or pattern"
         ellipsis = "..." if len(excerpt) > SHOWN_BYTES else ""
-        return BadRecordError(
+        error = BadRecordError(
             f"{self.fault_of(reader)[1]}: {location}: {shown(excerpt[:SHOWN_BYTES])}{ellipsis}: {remedy}"
         )
+        return with_code(error, ErrorCode.READ_MISMATCH, column.name) if fault in _TYPE_FAULTS else error
 
     def error_of(self, fd: int, span: Span, offset: int, reason: str) -> BadRecordError:
         """Returns the error for the line at ``offset``, which contains a value that is not valid JSON."""

@@ -21,7 +21,7 @@ from typing import Protocol
 from xxhash import xxh3_64_intdigest
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.errors import BadRecordError, shown
+from mrcore.errors import BadRecordError, ErrorCode, shown, with_code
 from mrcore.kernels.shuffle.combiner import CountTable
 from mrcore.kernels.shuffle.distribute import Distributor
 from mrcore.kernels.shuffle.merge import encode_record
@@ -94,7 +94,8 @@ class UndecodableText(Exception):
     def located(self, name: bytes | str, remedy: str = "") -> BadRecordError:
         """Returns the user-facing error, with the file's ``name`` and an optional further ``remedy``."""
         remedy = f"give another encoding, or add --errors replace{remedy}"
-        return BadRecordError(f"not {self.encoding}: {shown(name)}, byte {self.at}: {remedy}")
+        error = BadRecordError(f"not {self.encoding}: {shown(name)}, byte {self.at}: {remedy}")
+        return with_code(error, ErrorCode.UNDECODABLE)
 
 
 def partition_of(key: bytes, partitions: int, splitters: tuple[bytes, ...] | None) -> int:

@@ -131,7 +131,8 @@ class AttemptReports:
         if message is None:
             self._watcher.say(AttemptEnded(*fields, stamp=stamp))
         else:  # report even an empty log range, or later output would be attributed to this attempt
-            error_type = message.error if outcome == "failed" and isinstance(message, AttemptFailed) else ""
+            label = message.error if outcome == "failed" and isinstance(message, AttemptFailed) else ""
+            error_type = label.partition(":")[0]
             self._watcher.say(
                 AttemptEnded(*fields, message.printed, error_type, message.spans, message.fetches, message.pid, stamp)
             )

@@ -6,7 +6,7 @@ import contextlib
 import os
 from typing import Any
 
-from mrcore.errors import InputError
+from mrcore.errors import unreadable
 from mrcore.formats.discovery.paths import HELD, AllFiles, with_options_of
 from mrcore.formats.discovery.spool import name_of
 from mrcore.storage.filesystem.files import reading, writing
@@ -101,7 +101,7 @@ def _read(source: Any) -> bytes:
         piece: str | bytes = source.read(PIECE)
         return piece.encode(errors="surrogateescape") if isinstance(piece, str) else piece
     except (OSError, TypeError, ValueError) as error:  # closed, not readable, or undecodable text
-        raise InputError(f"cannot read: {source!r}: {error}: pass the path of the file") from error
+        raise unreadable(f"cannot read: {source!r}: {error}: pass the path of the file") from error
 
 
 def _restored(name: bytes, reader: Reader, origin: str, decoding: str, contents: bytes) -> HeldPaths:

@@ -27,7 +27,7 @@ import stat
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.base.urls import is_url
-from mrcore.errors import InputError, MrcoreError, StoreUnavailableError, shown
+from mrcore.errors import InputError, MrcoreError, StoreUnavailableError, shown, unreadable, with_code_of
 from mrcore.formats.codecs.compressed import HEAD_BYTES, UNICODE, compression_of, has_compressed_suffix, packing_of
 from mrcore.formats.codecs.compressed import RECODED as RECODED
 from mrcore.formats.discovery.content import TABLES, check_content, check_mostly_text, content_of, has_binary_name
@@ -200,7 +200,7 @@ def _add_each(collector: _InputCollector, paths: Iterable[bytes]) -> None:
     """Adds each argument to the collector as a URL, standard input, a remote path, a directory, a file or a glob."""
     for path in paths:
         if b"\0" in path:
-            raise InputError(f"cannot read: {shown(path)}: a file name cannot contain NUL")
+            raise unreadable(f"cannot read: {shown(path)}: a file name cannot contain NUL")
         if is_url(path):
             collector.add_objects(path)
         elif path == STDIN or standard_input.is_named(path):
@@ -216,7 +216,7 @@ def _add_each(collector: _InputCollector, paths: Iterable[bytes]) -> None:
             except InputError as error:
                 if os.path.lexists(path) or (remedy := _remedy_for_missing(path)) is None:
                     raise
-                raise InputError(f"{error}: {remedy}") from None
+                raise with_code_of(error, InputError(f"{error}: {remedy}")) from None
         else:
             skipped_before = collector.skipping.count
             matches = _without_replaced(functools.partial(expand_pattern, path, collector.skipping))
@@ -253,7 +253,7 @@ def _find_operands(paths: Operands, *, raw: bool) -> list[Input]:
     listing = _listing_of(paths, encoded_paths)
     for path in encoded_paths:
         if b"\0" in path:
-            raise InputError(f"cannot read: {shown(path)}: a file name cannot contain NUL")
+            raise unreadable(f"cannot read: {shown(path)}: a file name cannot contain NUL")
         collector = _InputCollector(paths, raw=True, looks_at_all=False, listing=listing)
         if is_url(path):  # the shell cannot expand a pattern in a URL
             collector.add_objects(path)
@@ -264,7 +264,7 @@ def _find_operands(paths: Operands, *, raw: bool) -> list[Input]:
         elif (remote := split_host_path(path)) is not None:
             collector.add_remote(*remote)
         elif os.path.isdir(path):
-            raise InputError(f"cannot read: {shown(path)}: is a directory: name the files in it")
+            raise unreadable(f"cannot read: {shown(path)}: is a directory: name the files in it")
         else:
             collector.add(path)
         inputs += collector.inputs
@@ -686,7 +686,7 @@ def _size_of(path: bytes, status: os.stat_result, *, is_opened: bool = False) ->
     """
     if not stat.S_ISREG(status.st_mode):
         if stat.S_ISSOCK(status.st_mode):
-            raise InputError(f"cannot read: {shown(path)}: is a socket")
+            raise unreadable(f"cannot read: {shown(path)}: is a socket")
         return None
     if not (is_opened and status.st_size):
         with_replaced_fallback(path, _check_access)

@@ -13,7 +13,7 @@ import glob
 import re
 
 from mrcore.base.urls import StoredObject, split_url
-from mrcore.errors import InputError, StoreUnavailableError, shown, suppress_unless_outage
+from mrcore.errors import InputError, StoreUnavailableError, shown, suppress_unless_outage, unreadable
 from mrcore.formats.discovery.skipping import INCLUDE, TABLE_LOGS, format_by_log, report_versioned_table
 from mrcore.formats.discovery.unfinished_output import unfinished_output_error
 from mrcore.storage.inputs.remote_files import remember_object
@@ -110,9 +110,9 @@ class ObjectListing:
             raise error
         if not can_list:
             remedy = "name each file, as this store has no listings" if "*" in url or url == folder else "check the URL"
-            raise InputError(f"cannot read: {shown(url)}: not found: {remedy}")
+            raise unreadable(f"cannot read: {shown(url)}: not found: {remedy}")
         if not is_pattern:
-            raise InputError(f"cannot read: {shown(url)}: no such object or prefix: check the URL")
+            raise unreadable(f"cannot read: {shown(url)}: no such object or prefix: check the URL")
         skipped_hint = f" except those skipped as not data: add {INCLUDE}" if skipping.count > skipped_before else ""
         raise InputError(f"no input: {shown(url)}: no object matches{skipped_hint}")
 

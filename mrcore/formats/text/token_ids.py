@@ -14,7 +14,7 @@ import msgspec
 
 from mrcore.base.config import MIB
 from mrcore.base.tuples import NamedTuple
-from mrcore.errors import InputError, shown
+from mrcore.errors import InputError, shown, unreadable
 from mrcore.formats.text.token_counts import compiled_tokenizer, definition_of, digest_of
 from mrcore.kernels.corpus.token_ids import TokenPacker
 
@@ -107,7 +107,7 @@ def configured_token(name: str, key: str) -> str | None:
 
             token = json.load(file).get(key)
     except (OSError, ValueError, AttributeError) as error:
-        raise InputError(
+        raise unreadable(
             f"cannot read: {shown(path)}: {error}: fix the file, or name the end-of-text token with --eos (eos=)"
         ) from error
     token = token.get("content") if isinstance(token, dict) else token

@@ -5,6 +5,7 @@ from mrcore.kernels.expr.list_functions cimport error_of, mr_list_fault
 from mrcore.kernels.values.cells cimport CellCodec, mr_layout
 from mrcore.kernels.values.columns cimport Columns
 
+from mrcore.errors import with_code_of
 from mrcore.kernels.expr.list_functions import cell_error
 from mrcore.kernels.values.cell_types import is_nested, layout_in, logical_type
 
@@ -87,7 +88,7 @@ cdef class Exploder:
             error = cell_error(fault.kind, cell, self.layouts[index], logical_type(kind), 0, "")
         else:
             error = error_of(fault, logical_type(kind), "")
-        return OverflowError(f"explode({name!r}): {error}")
+        return with_code_of(error, OverflowError(f"explode({name!r}): {error}"))
 
     cdef int begin(self, Columns columns) except -1:
         """Checks the column types of a new batch, and resets the kernel to its first row."""

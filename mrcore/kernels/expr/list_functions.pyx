@@ -7,6 +7,8 @@ from mrcore.kernels.values.value cimport number_of_type
 
 import json
 
+from mrcore.errors import ErrorCode, with_code
+
 
 cdef extern from "expr/mr_list_functions.h" nogil:
     ctypedef enum mr_list_operation:
@@ -53,8 +55,8 @@ def list_error(int fault, str text not None, str kind="", index=0, str of=""):
         "cast": "cast to another type, or leave such rows out",
         "field": "state the field's type where the JSON is read, as in types={'items.price': float}, or 'json' for any",
     }.get(of, "state the type of the list's elements, as with cast(list[float]), or cast(list[object]) for any values")
-    # mrcore.runtime.schema_mismatch recognizes this error by its text.
-    return OverflowError(f"an element that does not fit type {kind}: {text}: {remedy}")
+    error = OverflowError(f"an element that does not fit type {kind}: {text}: {remedy}")
+    return with_code(error, ErrorCode.ELEMENT_MISMATCH)
 
 
 cdef object error_of(const mr_list_fault *fault, str kind, str operation):

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.parts import open_part
 from mrcore.engine.spec import CopyText, PartWrite, RowSource
-from mrcore.errors import BadRecordError
+from mrcore.errors import BadRecordError, with_code
 from mrcore.executors.base import with_last_specs
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.runtime.counters import Counters
@@ -402,15 +402,16 @@ class StageSteps:
         """Raises BadRecordError if the tasks together have skipped more malformed rows than the job allows."""
         limit = self.options.retries.skip_bad
         skipped = sum(result.skipped for result in maps)
-        example = next((f"{result.failed.text}; " for result in maps if result.failed and result.failed.text), "")
+        failed = next((result.failed for result in maps if result.failed and result.failed.text), None)
+        example, code = ("", "") if failed is None else (f"{failed.text}; ", failed.code)
         if skipped > limit:
-            raise BadRecordError(f"{example}{skipped:,} malformed rows exceed the limit of {limit:,}: raise --skip-bad")
+            problem = f"{example}{skipped:,} malformed rows exceed the limit of {limit:,}"
+            raise with_code(BadRecordError(f"{problem}: raise --skip-bad"), code)
         rate = self.options.retries.skip_rate
         rows = skipped + sum(result.records_in for result in maps)
         if rate and skipped > rate.allowed_among(rows):
-            raise BadRecordError(
-                f"{example}{skipped:,} of {rows:,} rows are malformed, more than {rate}: raise --skip-bad"
-            )
+            problem = f"{example}{skipped:,} of {rows:,} rows are malformed, more than {rate}"
+            raise with_code(BadRecordError(f"{problem}: raise --skip-bad"), code)
 
 
 def _uploading(step: Step, prefix: str) -> Step:

@@ -16,12 +16,12 @@ import time
 from mrcore.errors import (
     BudgetError,
     DiskFullError,
-    InputError,
     MrcoreError,
     OutputExistsError,
     local_fault,
     reason,
     shown,
+    unreadable,
 )
 
 TYPE_CHECKING = False
@@ -95,7 +95,7 @@ def read_error(path: bytes, error: OSError) -> MrcoreError:
         return _too_many_files_error(path)
     if error.errno == errno.ENOMEM:  # no address space is left for a mapping
         return BudgetError(f"out of memory: cannot read {shown(path)}: lower -j, or raise the limit (ulimit -v)")
-    return local_fault(InputError(f"cannot read: {shown(path)}: {reason(error)}"))
+    return local_fault(unreadable(f"cannot read: {shown(path)}: {reason(error)}"))
 
 
 @contextlib.contextmanager

@@ -21,7 +21,7 @@ from typing import Protocol, TypeAlias
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.base.urls import OBJECT, StoredObject, is_url, refuse_collapsed_url
-from mrcore.errors import InputError, shown, suppress_unless_outage
+from mrcore.errors import InputError, shown, suppress_unless_outage, unreadable
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -144,7 +144,7 @@ def reject_relative_host_path(path: bytes) -> None:
     """
     if _finders and re.match(_RELATIVE_HOST_PATH_PATTERN, path) and not os.path.lexists(path):
         remedy = f"give the absolute path of a file on a worker, as in {shown(path.partition(b':')[0])}:/var/log"
-        raise InputError(f"cannot read: {shown(path)}: no such file or directory: {remedy}")
+        raise unreadable(f"cannot read: {shown(path)}: no such file or directory: {remedy}")
 
 
 def has_finder() -> bool:

@@ -16,6 +16,7 @@ from mrcore.base.extras import install_advice, install_command
 from mrcore.base.notes import note
 from mrcore.base.urls import StoredObject, is_http, split_url, without_secrets
 from mrcore.errors import (
+    ErrorCode,
     InputError,
     InputUnavailableError,
     MrcoreError,
@@ -26,6 +27,8 @@ from mrcore.errors import (
     local_fault,
     reason,
     shown,
+    unreadable,
+    with_code,
 )
 from mrcore.storage.inputs.attachments import STORES_VARIABLE
 from mrcore.storage.stores.base import UNVERSIONED, Store, is_secret_option
@@ -216,7 +219,8 @@ def _error(url: str, error: Exception, *, writes: bool) -> MrcoreError:
         failure = (OutputUnavailableError if is_outage else OutputExistsError)(f"cannot write: {shown(url)}: {message}")
         failure.is_final = True  # the store has retried
     else:
-        failure = (InputUnavailableError if is_outage else InputError)(f"cannot read: {shown(url)}: {message}")
+        error_class = InputUnavailableError if is_outage else InputError
+        failure = with_code(error_class(f"cannot read: {shown(url)}: {message}"), ErrorCode.UNREADABLE)
     return local_fault(failure) if is_outage or isinstance(error, PermissionError) else failure
 
 
@@ -330,7 +334,7 @@ def read_range(stored_object: StoredObject, start: int, stop: int, buffer: Buffe
         raise InputError(f"{problem}: run the job again when nothing writes to it") from None
     if len(data) != stop - start:
         problem = f"got {len(data):,} bytes for a range of {stop - start:,} at byte {start:,}"
-        raise InputError(
+        raise unreadable(
             f"cannot read: {shown(stored_object.url)}: {problem}: run the job again when nothing writes to it"
         )
     return data

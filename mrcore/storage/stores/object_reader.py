@@ -7,7 +7,7 @@ import io
 import os
 import threading
 
-from mrcore.errors import InputError, shown
+from mrcore.errors import shown, unreadable
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.stores.access import head, read_range
 from mrcore.storage.stores.read_ahead import BLOCK_MAX, BLOCK_MIN, BLOCKS, SAMPLES_BYTES, announced, prefetching
@@ -171,7 +171,7 @@ def download(url: str, *, must_exist: bool) -> Iterator[bytes]:
     from mrcore.storage.intermediate.workdir import default_tmp, temporary
 
     if (stored_object := head(url)) is None and must_exist:
-        raise InputError(f"cannot read: {shown(url)}: no such object: run the job again")
+        raise unreadable(f"cannot read: {shown(url)}: no such object: run the job again")
     *folders, name = url.encode().split(b"/")[3:]
     with temporary(default_tmp()) as work:
         path = os.path.join(work.path, b"copy", *[folder for folder in folders if b"=" in folder], name)

@@ -121,11 +121,11 @@ class ResultSteps:
         names = tuple([column.name for column in self._columns])
         start = 0
         before = bad.results
-        for index, reason in failing.find(batch):
+        for index, error in failing.find(batch):
             yield failing.rows_of(batch, start, index)
             start = index + 1
             bad.results = before + index + 1
-            bad.skip_result(batch.dicts(names, index, index + 1)[0], bad_rows.expression_error(reason), reason)
+            bad.skip_result(batch.dicts(names, index, index + 1)[0], bad_rows.expression_error(str(error)), str(error))
         yield failing.rows_of(batch, start, batch.rows)
 
 

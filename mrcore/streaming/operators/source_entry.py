@@ -103,7 +103,7 @@ class SourceEntry:
 
     def failing_rows(self, batch: Columns) -> list[tuple[int, str]]:
         """Returns (index, error text) for each row on which a reader's first steps fail, in row order."""
-        return sorted({index: reason for failing in self.failing for index, reason in failing.find(batch)}.items())
+        return sorted({index: str(error) for failing in self.failing for index, error in failing.find(batch)}.items())
 
     @functools.cached_property
     def failing(self) -> list[FailingRows]:

@@ -15,7 +15,7 @@ import traceback
 from typing import Any
 
 from mrcore.engine.python.local_definitions import RunningCode
-from mrcore.errors import MrcoreError, class_name
+from mrcore.errors import MrcoreError, class_name, code_of
 from mrcore.net.unix_socket import receive_with_descriptors
 from mrcore.streaming.epochs.events import Cut, Read
 from mrcore.streaming.runner.worker_messages import (
@@ -228,7 +228,7 @@ def serve(control: socket.socket) -> None:
             with process.code.running():
                 process.serve()
         except MrcoreError as error:
-            link.send(Failed(class_name(error), str(error), getattr(error, "user_traceback", "")))
+            link.send(Failed(class_name(error), str(error), getattr(error, "user_traceback", ""), code_of(error)[0]))
         except (CoordinatorExited, ConnectionError):
             raise
         except Exception as error:

@@ -78,15 +78,17 @@ class Failed(NamedTuple):
     Attributes:
         kind: the name of a class in :mod:`mrcore.errors`.
         user_traceback: the traceback of the failed user function, if any.
+        code: the error's :class:`mrcore.errors.ErrorCode`, if it has one.
     """
 
     kind: str
     text: str
     user_traceback: str = ""
+    code: str = ""
 
     def error(self) -> errors.MrcoreError:
         """Rebuilds the exception, for the coordinator to raise."""
-        error: errors.MrcoreError = getattr(errors, self.kind)(self.text)
+        error: errors.MrcoreError = errors.with_code(getattr(errors, self.kind)(self.text), self.code)
         if isinstance(error, errors.UserCodeError):
             error.user_traceback = self.user_traceback
             error.add_note(self.user_traceback)
