@@ -41,7 +41,7 @@ from mrcore.dataflow.sink import Sink, explain_end, in_memory, writer_factory_fo
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.operators.row_spec import Clock, ExcludingClock, TypesOf, check_condition
 from mrcore.engine.spec import KeyExtraction
-from mrcore.errors import UsageError
+from mrcore.errors import UsageError, wrong_column_type
 from mrcore.executors.local.early import start_for_plan
 from mrcore.formats.row_form import Column, check_type
 from mrcore.plan import nodes
@@ -2475,7 +2475,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             time_format = checked_format(format)
             if unit is not None or kind not in ("string", "int", None):
                 conflict = f"unit={unit!r}: remove one" if unit else f"the {kind} column {column!r}: remove the format"
-                raise UsageError(f"format={format!r} cannot be combined with {conflict}")
+                raise wrong_column_type(f"format={format!r} cannot be combined with {conflict}", column)
             kind = "string"
         elif kind == "string" and not is_numeric_text:
             time_format = detected_format(self._plan, column)
@@ -4409,7 +4409,11 @@ def _time_unit(column: str, unit: str | None, kind: str | None) -> tuple[int, in
             raise UsageError(f"with_time() needs a unit for the numeric column {column!r}, got {unit!r}: {remedy}")
         return UNITS[unit]
     if kind not in ("timestamp", "date", "string", None):
-        raise UsageError(f"with_time() needs a column of times, numbers or text, but {column!r} is {kind}")
+        raise wrong_column_type(
+            f"with_time() needs a column of times, numbers or text, but {column!r} is {kind}", column
+        )
     if unit not in ((None, "iso") if kind in ("string", None) else (None,)):
-        raise UsageError(f"unit={unit!r} does not apply to the {kind} column {column!r}: remove the unit")
+        raise wrong_column_type(
+            f"unit={unit!r} does not apply to the {kind} column {column!r}: remove the unit", column
+        )
     return (DAY, 1) if kind == "date" else UNITS["us"]

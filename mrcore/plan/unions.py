@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from mrcore.engine.expr.expression_types import common, converted
 from mrcore.engine.expr.expressions import Col
-from mrcore.errors import UsageError
+from mrcore.errors import wrong_column_type
 from mrcore.plan.coercion import fit_units
 from mrcore.plan.nodes import Select, Union
 from mrcore.plan.properties import columns_of, has_all_columns, producer_of
@@ -61,7 +61,7 @@ def _with_common_schema(
 def check_one_schema(method: str, rows: Node) -> None:
     """Raises UsageError for a union of different schemas, which ``method`` would mistake for text or objects."""
     if columns_of(rows) is None and (reason := union_mismatch(rows)):
-        raise UsageError(f"{method}() needs rows with one schema: {reason}")
+        raise wrong_column_type(f"{method}() needs rows with one schema: {reason}")
 
 
 def union_mismatch(node: Node) -> str:

@@ -7,7 +7,7 @@ from typing import Any
 from mrcore.dataflow.expr.expressions import Expr
 from mrcore.dataflow.expr.selection import column_names, expressions_of, is_bool
 from mrcore.engine.expr.expressions import Col
-from mrcore.errors import UsageError, did_you_mean, shown
+from mrcore.errors import UsageError, did_you_mean, missing_column, shown, wrong_column_type
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import unused_name
 
@@ -37,7 +37,7 @@ def with_delete_flag(method: str, rows: Dataset[Any], delete: object, key: Colle
     if isinstance(delete, str):
         if delete not in names:
             remedy = did_you_mean(delete, names, f"choose delete= among {shown(', '.join(names))}")
-            raise UsageError(f"{method}() has no column {delete!r}{remedy}")
+            raise missing_column(f"{method}() has no column {delete!r}{remedy}")
         if delete in key:
             raise UsageError(f"{method}(delete={delete!r}) names a column of the key: {example}")
         flag = delete
@@ -48,6 +48,6 @@ def with_delete_flag(method: str, rows: Dataset[Any], delete: object, key: Colle
         raise UsageError(f"{method}() needs a column name or one expression as delete=, got {delete!r}: {example}")
     is_deletion = Expr(Col(flag))
     if not is_bool(rows.plan, is_deletion.unresolved):
-        raise UsageError(f"{method}(delete={delete!r}) is not of type bool: {example}")
+        raise wrong_column_type(f"{method}(delete={delete!r}) is not of type bool: {example}")
     # "& True" also converts a text column of "true" and "false" to bool.
     return rows.with_columns((is_deletion & True).fill_null(False).alias(flag)), flag

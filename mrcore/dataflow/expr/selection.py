@@ -23,7 +23,7 @@ from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr.expression_types import type_of
 from mrcore.engine.expr.expressions import Call, Col, Lit, fold, show
 from mrcore.engine.operators.row_spec import TypesOf
-from mrcore.errors import UsageError, did_you_mean
+from mrcore.errors import UsageError, did_you_mean, missing_column, wrong_column_type
 from mrcore.plan.coercion import fit_expression
 from mrcore.plan.nodes import Apply, Items, Keyed
 from mrcore.plan.properties import columns_of, producer_of, schema_of
@@ -69,7 +69,7 @@ def unknown_schema_error(method: str, rows: Node) -> UsageError:
     from mrcore.plan.untyped_scores import REMEDY, scored_columns
 
     if reason := union_mismatch(rows):
-        return UsageError(f"{method}() needs rows with one schema: {reason}")
+        return wrong_column_type(f"{method}() needs rows with one schema: {reason}")
     if scored_columns(rows) is not None:
         return UsageError(f"{method}() needs rows whose columns are known: {REMEDY}")
     source = producer_of(rows)
@@ -161,7 +161,7 @@ def existing_names(method: str, rows: Node, arguments: Sequence[Any], *, strict:
                 f"{method}() needs column names, got {Expr(expression)!r}: compute a column with with_columns()"
             )
         if strict and expression.name not in all_names:
-            raise UsageError(f"no column {expression.name!r}{did_you_mean(expression.name, all_names, hint)}")
+            raise missing_column(f"no column {expression.name!r}{did_you_mean(expression.name, all_names, hint)}")
         names.append(expression.name)
     return list(dict.fromkeys(names))
 

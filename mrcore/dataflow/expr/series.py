@@ -9,7 +9,7 @@ from mrcore.dataflow.diagnostics.guesses import CallError
 from mrcore.dataflow.expr.expressions import Expr, row_count
 from mrcore.dataflow.expr.placeholders import Reshaped
 from mrcore.dataflow.methods.row_methods import column
-from mrcore.errors import UsageError
+from mrcore.errors import ErrorCode, UsageError, with_code
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -112,7 +112,8 @@ def _refuse_lookup(pairs: Dataset[Any], key: str | bytes) -> None:
     names = pairs.columns
     if isinstance(key, bytes) or not any(key == name or key.startswith(f"{name}.") for name in names):
         remedy = f"for the value of a key, write dict(dataset.collect())[{key!r}]"
-        raise CallError(f"no column {key!r}: the columns are {', '.join(names)}; {remedy}")
+        error = CallError(f"no column {key!r}: the columns are {', '.join(names)}; {remedy}")
+        raise with_code(error, ErrorCode.MISSING_COLUMN)
 
 
 def item_of(dataset: Dataset[Any], key: Any) -> Any:

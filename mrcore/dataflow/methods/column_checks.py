@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from mrcore.dataflow.arguments import is_misread_flag
 from mrcore.engine.column_names import HIDDEN
-from mrcore.errors import UsageError, did_you_mean, type_error
+from mrcore.errors import UsageError, did_you_mean, missing_column, type_error
 from mrcore.plan.properties import fields_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
 
@@ -86,7 +86,7 @@ def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = 
         return
     if name not in types:
         hint = f"the columns are {', '.join(types)}" if types else "the input has no rows: declare the column types"
-        raise UsageError(f"no column {name!r}{did_you_mean(name, types, hint)}")
+        raise missing_column(f"no column {name!r}{did_you_mean(name, types, hint)}")
     if types[name] == "json" and not is_counted:
         field_hint = next(
             (f"use a field, such as {field!r}, or " for field in types if field.startswith(f"{name}.")), ""

@@ -30,7 +30,7 @@ from mrcore.engine.expr.expressions import (
 )
 from mrcore.engine.expr.float_bounds import compared_exactly
 from mrcore.engine.expr.wide_types import common_wide, is_wide, typed_wide, widened
-from mrcore.errors import UsageError, did_you_mean, type_error
+from mrcore.errors import UsageError, did_you_mean, missing_column, type_error
 from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.kernels.values.cell_types import is_cell, logical_type
 from mrcore.kernels.values.value import DECIMALS, read_value
@@ -107,7 +107,9 @@ def type_of_leaf(leaf: Col | Lit, types: Mapping[str, str]) -> str:
         return leaf.kind or _PRIMITIVE_TYPES.get(type(leaf.value), "null")
     if leaf.name not in types:
         column_names = ", ".join(types)
-        raise UsageError(f"no column {leaf.name!r}{did_you_mean(leaf.name, types, f'the columns are {column_names}')}")
+        raise missing_column(
+            f"no column {leaf.name!r}{did_you_mean(leaf.name, types, f'the columns are {column_names}')}"
+        )
     return types[leaf.name]
 
 

@@ -32,7 +32,7 @@ from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr import json_values
 from mrcore.engine.expr.conversions import CONVERSIONS, failures_of, parser_of, report_failures
 from mrcore.engine.expr.wide_values import ARITHMETIC, WIDEN, widen
-from mrcore.errors import UsageError, type_error
+from mrcore.errors import ErrorCode, UsageError, type_error, with_code, with_code_of
 from mrcore.kernels.text.unicode import change_case
 from mrcore.kernels.values.number import parse_float, parse_int
 from mrcore.kernels.values.value import counted, read_value, value_of
@@ -479,11 +479,11 @@ def _parse_number(expression: Call, value: Any) -> int | float | None:
     if value is None or is_missing(data):
         return None
     if expression.operation in STRICT_PARSES and re.match(_LEADING_ZEROS, text.strip()):
-        raise RefusedValue(not_a_number(expression, text))
+        raise with_code(RefusedValue(not_a_number(expression, text)), ErrorCode.PARSE_MISMATCH)
     try:
         return parse_int(data) if PARSES[expression.operation] == "int" else parse_float(data)
     except (ValueError, OverflowError):
-        raise RefusedValue(not_a_number(expression, text)) from None
+        raise with_code(RefusedValue(not_a_number(expression, text)), ErrorCode.PARSE_MISMATCH) from None
 
 
 @functools.lru_cache(4)
@@ -815,7 +815,7 @@ def function_of_call(expression: Call, functions: Sequence[Callable[[Any], Any]]
                 return operation.compute(*values, *options)
         except OverflowError as error:
             if operation.may_fail and error.args:
-                raise RefusedValue(out_of_range(expression, error.args[0])) from None
+                raise with_code_of(error, RefusedValue(out_of_range(expression, error.args[0]))) from None
             is_decimal = Decimal in map(type, values) and expression.operation not in ("floor", "to_int")
             if is_decimal or expression.operation.startswith(("wide_", WIDEN)):
                 raise RefusedValue(out_of_range(expression, is_decimal=is_decimal)) from None

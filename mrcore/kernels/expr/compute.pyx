@@ -428,7 +428,9 @@ cdef class Computer:
                 start = stop
         if status == _c.MR_CORRUPT and steps[failed].operation == _c.MR_CALL:
             error = (<Function>steps[failed].function.state).error
-            raise OverflowError(failed, *error.args[:1]) if isinstance(error, OverflowError) else error
+            if isinstance(error, OverflowError):
+                raise OverflowError(failed, *error.args[:1]) from error
+            raise error
         if status == _c.MR_CORRUPT:
             # A text is not a number. The kernel has stored its row index in `rows`.
             text = column[steps[failed].a].strings[self.computer.rows]
