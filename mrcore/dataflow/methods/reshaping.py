@@ -7,7 +7,7 @@ from typing import Any
 from mrcore.dataflow.expr.expressions import Expr, all_of, lit
 from mrcore.dataflow.expr.selection import column_names, existing_names
 from mrcore.dataflow.methods.row_methods import NUMBERS, as_key, column, new_name, project_columns
-from mrcore.errors import UsageError
+from mrcore.errors import UsageError, wrong_column_type
 from mrcore.plan.lists import field_names, is_ambiguous
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS
@@ -118,8 +118,9 @@ def _fields_of(rows: Rows, name: str) -> dict[str, Expr]:
     if not keys or any(f"{name}.{key}" in schema or f"{origin.column.name}.{key}" in dotted_names for key in unlisted):
         keys = [*all_keys, *keys]
     if not keys:
-        raise UsageError(
+        raise wrong_column_type(
             f"unnest(): column {name!r} has no known fields: the column must hold objects that are unchanged since "
-            "they were read"
+            "they were read",
+            name,
         )
     return {key: dotted[key] if key in dotted else column(name).struct.field(key) for key in keys}
