@@ -138,10 +138,10 @@ class ServedStream:
 
 def _is_permanent(error: BaseException | None) -> bool:
     """Whether the program, the input or the state is at fault, so that a restart would only fail again."""
-    from mrcore.errors import CorruptionError, InputError, UsageError
+    from mrcore.errors import CorruptionError, ErrorCode, InputError, UsageError, code_of
 
-    if isinstance(error, InputError):  # match the text, because a worker's error arrives without its cause
-        return not str(error).startswith("cannot read")
+    if isinstance(error, InputError):
+        return code_of(error)[0] != ErrorCode.UNREADABLE
     return isinstance(error, UsageError | CorruptionError)
 
 

@@ -11,7 +11,7 @@ from mrcore.base.notes import note
 from mrcore.base.urls import without_secrets
 from mrcore.corpus.steps import Extract, Write, name_of
 from mrcore.corpus.warc import WARC_HEAD_BYTES, is_arc, is_warc
-from mrcore.errors import InputError, UsageError, plain_text, shown
+from mrcore.errors import InputError, UsageError, plain_text, shown, suppress_unless_outage
 from mrcore.formats.codecs.decompression import open_start
 from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.discovery.paths import INTERMEDIATE, copied_paths, options_of, table_paths, text_paths
@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.names import Target
     from mrcore.runtime.sinks.spelling import Spelling
 
+_WARC_NAME = rb"(?i)\.(warc|wet)(\.\w+)?\Z"
 _TEXT_FILES = (
     "the .txt files are read as lines of text, each a document: if each file is one document, add --whole-files or "
     "call mr.read_documents()"
@@ -59,6 +60,18 @@ def extracted(
     paths.listing = []
     paths.reader_call = f"{'read_whole_files' if is_verbatim else READERS[kind]}({show_paths(paths)})"
     return curated(Table(paths, JsonLines(), (), raw), step, None)
+
+
+def _has_warc_name(user_paths: Sequence[str | bytes], *, all_files: bool) -> bool:
+    """Whether a path, or a file that it matches, is named as a WARC or WET file, whatever its content is."""
+    if any(re.search(_WARC_NAME, os.fsencode(path)) for path in user_paths):
+        return True
+    paths = copied_paths(user_paths, all_files=all_files)
+    paths.reader = "copy"
+    paths.is_quiet = True
+    with suppress_unless_outage(InputError):
+        return any(re.search(_WARC_NAME, source.path) for source in find_inputs(paths, raw=True))
+    return False
 
 
 def _header_names(headers: object) -> tuple[str, ...]:
@@ -100,8 +113,8 @@ def documents_in(
     has_explicit_format = form is not None
     try:
         form = form or format_of(paths, raw=raw)
-    except InputError as error:
-        if not re.search(r"(?i)\.(warc|wet)(\.\w+)?: ", str(error)):
+    except InputError:
+        if not _has_warc_name(user_paths, all_files=all_files):
             raise
         return extracted(user_paths, "warc", all_files=all_files, raw=raw)  # this reader can skip a failed download
     if form == "csv":  # or any other text

@@ -9,11 +9,10 @@ to the types of its input. CLI commands rerun their own code, and the API replay
 
 from __future__ import annotations
 
-import re
 from typing import TypeVar
 
 from mrcore.base.notes import note, rewritten_notes, without_repeated_notes
-from mrcore.errors import MrcoreError, UsageError, shown
+from mrcore.errors import ErrorCode, MrcoreError, UsageError, code_of, shown
 from mrcore.formats.discovery.paths import INFER_ALL, inferring_all, options_of
 from mrcore.formats.row_form import NUMBERS, JsonLines
 
@@ -105,8 +104,8 @@ def rerun_widened(error: MrcoreError, inferences: Sequence[Inference], rerun: Ca
         notes.clear()
         # The first error names the value that turned a column into text, which is more useful than a type error about
         # that text.
-        column = re.search(r", column .*?: ", str(error))
-        is_refusal = isinstance(second_error, UsageError) or (column is not None and column[0] in str(second_error))
+        is_same_column = code_of(error)[0] == ErrorCode.READ_MISMATCH and code_of(error) == code_of(second_error)
+        is_refusal = isinstance(second_error, UsageError) or is_same_column
         if second_error._may_widen is not None:  # the second run has replaced the work of the first
             error._kept_work = second_error._kept_work
         raise (error if error._may_widen and is_refusal else second_error) from None
@@ -119,11 +118,15 @@ def rerun_widened(error: MrcoreError, inferences: Sequence[Inference], rerun: Ca
 
 def _lacks_column(error: MrcoreError, table: Table) -> bool:
     """Whether a planning error concerns a JSON key or a column type that rows beyond the sample may provide."""
-    text = str(error)
-    if isinstance(table.form, JsonLines) and re.search(r"no column|no such field", text):
-        return True
-    unseen = [column.name for column in (*table.columns, *table.inner) if column.unseen]
-    return any(re.search(rf"(?<!\w){re.escape(name)}(?!\w)", text.partition("columns are")[0]) for name in unseen)
+    code, names = code_of(error)
+    if code == ErrorCode.MISSING_COLUMN:
+        return isinstance(table.form, JsonLines)
+    unseen = [column for column in (*table.columns, *table.inner) if column.unseen]
+    if code != ErrorCode.COLUMN_TYPE or not unseen:
+        return False
+    # An error may name the object that holds a field, or a temporary column such as ``price.shift()``.
+    unseen_names = {name for column in unseen for name in (column.name, *column.path[:1])}
+    return not names or any(unseen_name in name for unseen_name in unseen_names for name in names)
 
 
 def _numeric_column_names(table: Table) -> set[str]:

@@ -21,10 +21,12 @@ from mrcore.base.notes import note
 from mrcore.errors import (
     BadRecordError,
     CorruptionError,
+    ErrorCode,
     InputError,
     JobCancelledError,
     MrcoreError,
     UserCodeError,
+    code_of,
     shown,
 )
 from mrcore.executors.job_events import Planned
@@ -343,8 +345,10 @@ def _run_checked(steps: StageSteps) -> list[int]:
     except (InputError, UserCodeError, CorruptionError) as error:
         if not isinstance(error, IncompleteLineError):
             steps.execution.check_inputs(after=error)
-        if isinstance(error, BadRecordError):
-            raise _locate_decoding_error(error, steps.graph, steps.sizing) or error from error
+        if code_of(error)[0] == ErrorCode.UNDECODABLE and (
+            located := _locate_decoding_error(steps.graph, steps.sizing)
+        ):
+            raise located from error
         raise
     except OSError as error:
         if error.errno in (errno.ENOSPC, errno.EDQUOT):  # from a library that writes files, such as pyarrow
@@ -504,19 +508,18 @@ def _inputs_of(graph: StageGraph, sizing: Sizing) -> list[Found]:
     return list(job_inputs)
 
 
-def _locate_decoding_error(error: BadRecordError, graph: StageGraph, sizing: Sizing) -> BadRecordError | None:
+def _locate_decoding_error(graph: StageGraph, sizing: Sizing) -> BadRecordError | None:
     """Returns a version of a native text decoding error that names the file and byte offset, or else None."""
     from mrcore.engine.functions.native_lines import OTHER_ENCODING
 
     for (index, number), splits in sizing.splits.items():
         text = graph.stages[index].sources[number].read
-        if not isinstance(text, Text) or not str(error).startswith(f"not {text.encoding}: "):
+        if not isinstance(text, Text) or text.encoding is None:
             continue
         if graph.stages[index].parser is None:  # Python decoded the text, so the error already has the location
             continue
         from mrcore.formats.text.encodings import find_undecodable
 
-        assert text.encoding is not None
         location = find_undecodable([source for source in splits.inputs if source.state], text.encoding)
         if location is not None:
             return BadRecordError(f"not {text.encoding}: {shown(location[0])}, byte {location[1]}: {OTHER_ENCODING}")

@@ -1,13 +1,9 @@
-"""Recognizes job failures that inferring the schema from all rows may fix; see :mod:`mrcore.plan.widening`.
-
-On every executor, a task's error reaches the driver only as a class and a message, so the message text is matched.
-"""
+"""Recognizes job failures that inferring the schema from all rows may fix; see :mod:`mrcore.plan.widening`."""
 
 from __future__ import annotations
 
-import re
-
 from mrcore.engine.operators.user_functions import PythonFunction
+from mrcore.errors import ErrorCode, code_of, labelled_name
 from mrcore.formats.discovery.paths import INFER_ALL, options_of
 from mrcore.formats.row_form import JsonLines
 from mrcore.plan.physical.scans import Rows
@@ -18,12 +14,6 @@ if TYPE_CHECKING:
     from mrcore.errors import MrcoreError
     from mrcore.plan.physical.stages import StageGraph
 
-_TYPE_MISMATCH_PATTERN = (
-    r"(?:not a \w+ of type|a number (?:that does not fit|with a plus sign)|a value that is not of type"
-    r"|an integer with more digits)"
-)
-_NEW_KEY = "ValueError: a row has a key that is not a column"
-_ELEMENT_MISMATCH_TEXT = "an element that does not fit type"
 _BUILTIN_FUNCTION_MODULES = [
     f"mrcore.engine.functions.{name}" for name in ("known_columns", "other_keys", "row_functions")
 ]
@@ -38,37 +28,34 @@ def mark_schema_mismatch(error: MrcoreError, graph: StageGraph, failed_stage: in
     Args:
         can_rerun: whether all input can be read again and no row has been delivered.
     """
-    message = error._problem()
-    is_mismatch = any(_is_schema_mismatch(message, read) for read in graph.inputs if isinstance(read, Rows))
-    error._may_widen = is_mismatch and can_rerun and not _may_have_called_user(message, graph, failed_stage)
+    code, columns = code_of(error)
+    is_mismatch = any(_is_schema_mismatch(code, columns, read) for read in graph.inputs if isinstance(read, Rows))
+    error._may_widen = is_mismatch and can_rerun and not _may_have_called_user(code, graph, failed_stage)
     if is_mismatch:
-        error.args = (f"{message}; {INFER_ALL}",)
+        error.args = (f"{error._problem()}; {INFER_ALL}",)
 
 
-def _is_schema_mismatch(message: str, read: Rows) -> bool:
-    """Whether an error message reports a value that does not fit the schema inferred from a sample of the scan."""
+def _is_schema_mismatch(code: str, columns: tuple[str, ...], read: Rows) -> bool:
+    """Whether an error concerns a value that does not fit the schema inferred from a sample of the scan."""
     if not options_of(read.paths).is_sampled or read.cut:
         return False
-    if isinstance(read.form, JsonLines) and (message.startswith(_NEW_KEY) or _ELEMENT_MISMATCH_TEXT in message):
-        return True
-    if not re.match(_TYPE_MISMATCH_PATTERN, message):
-        return False
-    # The reader's errors name a row and the scanned column. An error without a row comes from an expression on a
-    # numeric column with missing-value markers, and may use a different name for the column.
-    if re.match(r"[^:]*: column ", message):
-        return any(column.numbers or column.unseen or column.markers for column in read.columns)
-    return any(column.guessed and f", column {column.name}: " in message for column in read.columns)
+    match code:
+        case ErrorCode.NEW_KEY | ErrorCode.ELEMENT_MISMATCH:
+            return isinstance(read.form, JsonLines)
+        case ErrorCode.PARSE_MISMATCH:  # the expression may know the scanned column by another name
+            return any(column.numbers or column.unseen or column.markers for column in read.columns)
+        case ErrorCode.READ_MISMATCH:
+            names = [*map(labelled_name, columns)]
+            return any(column.guessed and labelled_name(column.name) in names for column in read.columns)
+    return False
 
 
-def _may_have_called_user(message: str, graph: StageGraph, failed_stage: int) -> bool:
-    """Whether a user function may have received a row before the stage failed with the given error message."""
+def _may_have_called_user(code: str, graph: StageGraph, failed_stage: int) -> bool:
+    """Whether a user function may have received a row before the stage failed with the given error code."""
     operators = [operator for stage in graph.stages[:failed_stage] for operator in stage.operators]
     stage = graph.stages[failed_stage]
-    # Only the reader's errors contain a byte offset followed by a column. They come from map tasks, which all finish
-    # before any reduce task starts.
-    is_before_reduce = (
-        stage.exchange is not None and not stage.exchange.is_optional and re.search(r"\d, column ", message)
-    )
+    # A reader's errors come from map tasks, which all finish before any reduce task starts.
+    is_before_reduce = code == ErrorCode.READ_MISMATCH and stage.exchange is not None and not stage.exchange.is_optional
     unstarted_operators = stage.after if is_before_reduce else ()
     operators += [
         operator for operator in stage.operators if all(operator is not later for later in unstarted_operators)

@@ -9,6 +9,7 @@ import pytest
 import mrcore as mr
 from mrcore.formats.csv import csv_pieces, csv_schema
 from mrcore.formats.json import json_schema
+from mrcore.plan import widening
 from mrcore.runtime.sinks.directory import DirectorySink
 
 ROWS = 3000
@@ -267,3 +268,71 @@ def test_a_late_fraction_with_a_decimal_comma_widens_its_column():
     write("a.csv", "id;price\n" + "".join(f"{n};{'12,5' if n == LATE else 1}\n" for n in range(ROWS)))
     for rows in mr.read_csv("a.csv"), mr.read_csv("a.csv", infer_schema_length=None):
         assert rows.select(price.sum()).collect(INLINE) == [{"price": TOTAL}]
+
+
+ODD_NAMES = ["Total\r\namount", "a\tb\x1b", "it's \\", "a: column b", "columns are", "x" * 300]
+
+
+@pytest.mark.parametrize("name", ODD_NAMES)
+@pytest.mark.parametrize("usual", ["1", "NA"])
+def test_widening_does_not_depend_on_the_name_of_a_csv_column(name, usual):
+    values = ["2.5" if n == LATE else usual if n % 2 else "1" for n in range(ROWS)]
+    write("odd.csv", f'id,"{name}"\n' + "".join(f"{n},{value}\n" for n, value in enumerate(values)))
+    total = sum(float(value) for value in values if value != "NA")
+    assert mr.read_csv("odd.csv").select(total=mr.col(name).sum()).collect(INLINE) == [{"total": total}]
+
+
+@pytest.mark.parametrize("name", ODD_NAMES)
+def test_workers_report_the_column_that_needs_widening(name):
+    rows = mr.read_jsonl(events({name: 12.5}, {name: 1}))
+    assert rows.select(total=mr.col(name).sum()).collect(mr.Local(workers=1)) == [{"total": TOTAL}]
+
+
+@pytest.mark.parametrize("name", ["late", *ODD_NAMES])
+@pytest.mark.parametrize(
+    ("late", "query"),
+    [
+        (True, lambda rows, name: rows.filter(mr.col(name))),
+        (True, lambda rows, name: rows.filter(mr.col(name) & (mr.col("id") > 0))),
+        ({"x": 1}, lambda rows, name: rows.unnest(name).filter(mr.col("x") == 1)),
+    ],
+)
+def test_a_plan_that_needs_the_type_of_an_unseen_column_is_widened(name, late, query):
+    rows = mr.read_jsonl(events({name: late}, {name: None}))
+    assert query(rows, name).select("id").collect(INLINE) == [{"id": LATE}]
+
+
+@pytest.mark.parametrize(
+    "mistake",
+    [lambda rows: rows.head("a"), lambda rows: rows.select(mr.col("id").dt.year()), lambda rows: rows.drop("id", "a")],
+)
+def test_an_error_about_something_else_reads_no_more_rows(mistake, monkeypatch):
+    rows = mr.read_jsonl(events({"a": 1}, {"a": None}))
+    monkeypatch.setattr(widening.Inference, "from_all_rows", lambda *_: pytest.fail("all rows were read"))
+    with pytest.raises(mr.UsageError):
+        mistake(rows)
+
+
+def test_data_that_quotes_an_error_does_not_widen():
+    rows = mr.read_jsonl(events({"price": "an element that does not fit type"}), types={"price": int})
+    with pytest.raises(mr.BadRecordError) as failure:
+        rows.collect(INLINE)
+    assert "infer" not in str(failure.value)
+
+
+@pytest.mark.parametrize(
+    "query", [lambda rows: rows.select(price.list.sum()), lambda rows: rows.explode("price").select("price")]
+)
+@pytest.mark.parametrize("executor", [INLINE, mr.Local(workers=1)])
+def test_a_late_element_widens_its_list(query, executor):
+    rows = mr.read_jsonl(events({"price": [12.5]}, {"price": [1]}))
+    assert query(rows).select(price.sum()).collect(executor) == [{"price": TOTAL}]
+
+
+@pytest.mark.parametrize("workers", [0, 1])
+def test_late_keys_beyond_the_limit_of_skipped_rows_widen_the_job(workers, tmp_path):
+    rows = [{"id": n, **({"late": 1} if n >= LATE else {})} for n in range(ROWS)]
+    write("late.jsonl", "".join(json.dumps(row) + "\n" for row in rows))
+    mr.read_jsonl("late.jsonl").write_csv("out.csv", executor=mr.Local(workers=workers, skip_bad=1))
+    lines = (tmp_path / "out.csv").read_text().splitlines()
+    assert (lines[0], lines[-1], len(lines)) == ("id,late", f"{ROWS - 1},1", ROWS + 1)

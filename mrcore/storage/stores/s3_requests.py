@@ -11,7 +11,7 @@ from xml.etree import ElementTree
 from mrcore.errors import shown
 from mrcore.storage.stores.s3_address import Address, ambiguous_bucket
 from mrcore.storage.stores.s3_signing import UNSIGNED_PAYLOAD, encode_query, signed_headers
-from mrcore.storage.stores.service_errors import CONTROL_CHARACTER, RefusalError, error_field, no_answer
+from mrcore.storage.stores.service_errors import CONTROL_CHARACTER, NoSuchKeyError, RefusalError, error_field, no_answer
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -171,8 +171,10 @@ class Bucket:
                 document = ElementTree.fromstring(response.read(1 << 20).lstrip())
         except ConnectionError:
             raise
-        except (OSError, ElementTree.ParseError, LookupError, ValueError) as error:  # a job may lack permission to list
-            return "NoSuchKey" if str(error).startswith("404 NoSuchKey") else "", ""
+        except NoSuchKeyError:
+            return "NoSuchKey", ""
+        except (OSError, ElementTree.ParseError, LookupError, ValueError):  # a job may lack permission to list
+            return "", ""
         return document.tag.rpartition("}")[2], document.findtext("{*}Name", "").strip()
 
     def _signed(

@@ -58,6 +58,10 @@ class NoRangesError(OSError):
         )
 
 
+class NoSuchKeyError(FileNotFoundError):
+    """An S3 server has taken the request's path for the key of an object, and has no such object."""
+
+
 class ExpiredCredentialsError(PermissionError):
     """Temporary credentials have expired. Like an outage, this is not a fault of the job."""
 
@@ -136,7 +140,7 @@ def error_for(status: int, code: str, retry_after_s: float = 0.0, details: str =
     if status == 301:
         return OSError(f"{answer}: {WRONG_REGION}")
     if status == 404:
-        return FileNotFoundError(f"{answer}: not found: check the URL")
+        return (NoSuchKeyError if code == "NoSuchKey" else FileNotFoundError)(f"{answer}: not found: check the URL")
     if status == 412 or code == "BlobAlreadyExists":
         return FileExistsError("the object already exists: try again")
     if status == 416:
