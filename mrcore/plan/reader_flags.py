@@ -11,6 +11,7 @@ import re
 
 from mrcore.base.notes import rewritten_notes
 from mrcore.errors import MrcoreError, UserCodeError
+from mrcore.formats.discovery.paths import FLAG_LIKE_NAMES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -27,16 +28,25 @@ _WITH_VALUE += "|errors|format"
 # A flag's value in shell syntax. "or", "for" and "if" continue the sentence after a bare flag, so they are not values.
 _VALUE = r"""(?:'[^']*'|"'")+|(?!(?:or|for|if) )[^\s'(]+?(?=[,:;]?(?:\s|$)|\. )"""
 _FLAG = rf"(?<!\S)--(?:({'|'.join(_SWITCHES)})|({_WITH_VALUE})(?![\w-])(?:[ =]({_VALUE}))?)(?![\w-])"
+_MASK = "\udc00"  # no decoder produces this surrogate, so no message has it
 _OR_SCHEMA = ". If the reader has a schema=, state the type there"
 
 
 def as_arguments(text: str) -> str:
     """Returns a message with the reader's arguments in place of flags."""
-    translated = re.sub(rf"{_FLAG}(?: {_FLAG})*", _arguments, text)
-    if translated == text:
+    masked = _with_masked_paths(text)
+    translated = re.sub(rf"{_FLAG}(?: {_FLAG})*", _arguments, masked)
+    if translated == masked:
         return text
     # Many messages give both the flag and the argument, so remove the resulting duplicate.
-    return re.sub(r"(?<!\S)(\w+=.*?)(?: \(\1\)|,? or \1)", r"\1", translated)
+    return re.sub(r"(?<!\S)(\w+=.*?)(?: \(\1\)|,? or \1)", r"\1", translated).replace(_MASK, "--")
+
+
+def _with_masked_paths(text: str) -> str:
+    """Returns a message in which the dashes in the user's own paths cannot be taken for those of flags."""
+    for name in sorted(FLAG_LIKE_NAMES, key=lambda name: (-len(name), name)):
+        text = text.replace(name, name.replace("--", _MASK))
+    return text
 
 
 def _arguments(flags: re.Match[str]) -> str:
@@ -76,12 +86,13 @@ def naming_arguments() -> Iterator[None]:
 def name_arguments(error: MrcoreError) -> None:
     """Translates CLI flags to Python arguments in the message of an error, in place."""
     if error.args and isinstance(text := error.args[0], str) and not isinstance(error, UserCodeError):
-        error.args = (as_arguments(text) + (_OR_SCHEMA if " --type " in text else ""), *error.args[1:])
+        addition = _OR_SCHEMA if " --type " in _with_masked_paths(text) else ""
+        error.args = (as_arguments(text) + addition, *error.args[1:])
 
 
 def note_arguments(error: MrcoreError) -> None:
     """Adds a note to an error with the Python equivalent of each flag, unless the message already gives it."""
-    text = str(error)
+    text = _with_masked_paths(str(error))
     argument_by_flag = {flag[0]: _argument(flag) for flag in re.finditer(_FLAG, text)}
     argument_by_flag |= (
         {"--skip-bad": "executor=mr.Local(skip_bad=N)"} if "--skip-bad" in text and "skip_bad" not in text else {}

@@ -32,7 +32,7 @@ from mrcore.formats.codecs.compressed import HEAD_BYTES, UNICODE, compression_of
 from mrcore.formats.codecs.compressed import RECODED as RECODED
 from mrcore.formats.discovery.content import TABLES, check_content, check_mostly_text, content_of, has_binary_name
 from mrcore.formats.discovery.message_ranges import MessageRange
-from mrcore.formats.discovery.paths import Operands, messages_of, options_of
+from mrcore.formats.discovery.paths import Operands, messages_of, options_of, remember_flag_like_names
 from mrcore.formats.discovery.skipping import INCLUDE, Skipping, check_unversioned, summarize_paths
 from mrcore.storage.epochs.replaced import CURRENT, REPLACED, with_replaced_fallback
 from mrcore.storage.filesystem.files import NEW, read_error, reading
@@ -199,6 +199,7 @@ def find_inputs(paths: Iterable[bytes | str], *, raw: bool = False, look: bool =
 def _add_each(collector: _InputCollector, paths: Iterable[bytes]) -> None:
     """Adds each argument to the collector as a URL, standard input, a remote path, a directory, a file or a glob."""
     for path in paths:
+        remember_flag_like_names(path)
         if b"\0" in path:
             raise unreadable(f"cannot read: {shown(path)}: a file name cannot contain NUL")
         if is_url(path):
@@ -403,6 +404,8 @@ class _InputCollector:
             matching_folders = self._paths.partition_filter({path.rpartition(b"/")[0] for path in live_urls})
             # Keep at least one object, because even an empty result needs a schema.
             live_urls = [path for path in live_urls if path.rpartition(b"/")[0] in matching_folders] or live_urls[:1]
+        for path in live_urls:
+            remember_flag_like_names(path)
         objects = [by_url[path] for path in live_urls if path not in self._urls]
         inputs = [
             Input(remember_object(entry), entry.size, self._raw, state_of_object(entry), copy=entry.reference())
@@ -435,6 +438,7 @@ class _InputCollector:
         has_seen_table = False
         is_text = self._paths.reader == "text"
         for number, path in enumerate(sorted(paths)):
+            remember_flag_like_names(path)
             if source := self._add(
                 path, look=has_seen_table or (is_text and (number < SNIFFED_FILES or has_binary_name(path)))
             ):

@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 from mrcore.base.notes import note
 from mrcore.base.urls import is_url, refuse_url
-from mrcore.errors import UsageError
+from mrcore.errors import UsageError, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -33,6 +33,18 @@ INTERMEDIATE = b"intermediate file "
 """The prefix of the placeholder path of a stage's intermediate output; see :mod:`mrcore.plan.physical.subplans`."""
 INFER_ALL = "or infer the columns from all rows with --infer-all (infer_schema_length=None)"
 """The remedy appended to an error that a larger sample may fix."""
+FLAG_LIKE_NAMES: set[str] = set()
+"""The names of the user's files and folders that contain a word such as ``--fill``, as messages show them."""
+
+
+def remember_flag_like_names(path: bytes) -> None:
+    """Keeps :mod:`mrcore.plan.reader_flags` from translating words of a path in a message."""
+    if b"--" in path:
+        for name in shown(path).split("/"):
+            if " --" in name:
+                FLAG_LIKE_NAMES.add(name)
+            elif name.startswith("--"):  # only its position in a message distinguishes it from the flag
+                FLAG_LIKE_NAMES.add(f": {name}")
 
 
 class KnownFiles(dict[bytes, "Input"]):

@@ -13,6 +13,7 @@ from mrcore.base.notes import note
 from mrcore.base.tuples import NamedTuple
 from mrcore.base.urls import checked_url, is_url, refuse_url
 from mrcore.errors import OutputExistsError, UsageError, did_you_mean, shown
+from mrcore.formats.discovery.paths import remember_flag_like_names
 from mrcore.formats.registry import COLUMNAR, SUFFIXES
 from mrcore.formats.text.text_options import TextOptions
 from mrcore.runtime.sinks.spelling import COMMAND
@@ -147,6 +148,7 @@ def target_of(
         UsageError: the options contradict the name, or the compression is not supported for writing.
         OutputExistsError: the path of a partitioned output exists and is not a directory.
     """
+    remember_flag_like_names(path)
     if compression not in COMPRESSIONS:
         suggestion = did_you_mean(str(compression), COMPRESSIONS, f"choose from {', '.join(COMPRESSIONS)}")
         raise UsageError(f"unknown compression {compression!r}{suggestion}")
