@@ -70,6 +70,25 @@ mr_status mr_nested_add(mr_nested_leaf *leaf, const mr_layout *layout, mr_parque
     return MR_OK;
 }
 
+mr_status mr_nested_measure(mr_parquet_page *page, const mr_column *values, size_t *current, size_t *longest)
+{
+    uint32_t repetitions[MR_BATCH + MR_HYBRID_SLACK], largest = 0;
+    if (mr_hybrid_read(&page->repetitions, page->window_rows, repetitions, &largest) != MR_OK)
+        return MR_CORRUPT;
+    const int is_text = mr_type_is_text(values->type);
+    const size_t width = mr_parquet_width(&page->leaf);
+    size_t row_bytes = *current, longest_bytes = *longest;
+    for (size_t i = 0; i < page->window_rows; i++) {
+        const size_t entry_bytes = sizeof(mr_nested_entry) + (is_text ? values->strings[i].size : width);
+        row_bytes = (repetitions[i] ? row_bytes : 0) + entry_bytes;
+        if (row_bytes > longest_bytes)
+            longest_bytes = row_bytes;
+    }
+    *current = row_bytes;
+    *longest = longest_bytes;
+    return MR_OK;
+}
+
 void mr_nested_compact(mr_nested_leaf *leaf)
 {
     const uint32_t first = leaf->row_starts[leaf->first_row], offset = leaf->entries[first].offset;

@@ -48,6 +48,13 @@ size_t mr_nested_size(const mr_column *values, size_t count);
 mr_status mr_nested_add(mr_nested_leaf *leaf, const mr_layout *layout, mr_parquet_page *page, const mr_column *values,
                         int checks_times);
 
+/* Measures the rows in the page's current window, given its decoded `values`, without buffering them.
+ *
+ * *current is the number of bytes so far of the row that is still open, and *longest that of the longest row. Returns
+ * MR_CORRUPT if the levels are invalid.
+ */
+mr_status mr_nested_measure(mr_parquet_page *page, const mr_column *values, size_t *current, size_t *longest);
+
 /* Discards the buffered rows before leaf->first_row. At most one row may remain. */
 void mr_nested_compact(mr_nested_leaf *leaf);
 

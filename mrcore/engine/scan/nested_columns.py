@@ -7,17 +7,30 @@ three-level encoding. Legacy lists, decimals, and values that need a cast or a c
 from __future__ import annotations
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.errors import shown
+from mrcore.engine.scan.parquet_columns import why_unreadable
+from mrcore.errors import InputError, shown, suppress_unless_outage
 from mrcore.formats.arrow.arrow_types import STORED, output_type
 from mrcore.formats.parquet.parquet_codecs import codec_of
-from mrcore.formats.parquet.parquet_schema import DOUBLE, FLOAT, INT32, INT64, REPEATED, REQUIRED, Leaf, leaf_type
+from mrcore.formats.parquet.parquet_schema import (
+    BOOLEAN,
+    BYTE_ARRAY,
+    DOUBLE,
+    FLOAT,
+    INT32,
+    INT64,
+    INT96,
+    REPEATED,
+    REQUIRED,
+    Leaf,
+    leaf_type,
+)
 from mrcore.kernels.values.cell_types import Layout, is_nested, layout_in
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from mrcore.formats.parquet.parquet_footer import Footer, RowGroup
+    from mrcore.formats.parquet.parquet_footer import Chunk, Footer, RowGroup
     from mrcore.formats.row_form import Column
     from mrcore.kernels.formats.parquet_pages import ColumnCursor, PagePool
     from mrcore.storage.inputs.byte_ranges import ByteRanges
@@ -26,6 +39,8 @@ if TYPE_CHECKING:
     Path = tuple[tuple[str | None, bool], ...]
 
 _TYPE_NAMES = {"float32": "float", "float64": "double", "bool8": "bool", "date32": "date32[day]"}
+_MEASURED_AS = {BOOLEAN: "bool", INT32: "int", INT64: "int", INT96: "timestamp", FLOAT: "float", DOUBLE: "float"}
+_ENTRY_BYTES = 8  # the offset and the levels of a value, as in csrc/formats/mr_parquet_nested.h
 
 
 class NestedColumn(NamedTuple):
@@ -76,6 +91,51 @@ def nested_columns(footer: Footer, columns: Sequence[Column]) -> dict[int, Neste
             if levels := _matched_levels(footer, layout, list(leaves)):
                 nested[index] = NestedColumn(layout, leaves, levels, path in read_paths)
     return nested
+
+
+def check_row_sizes(
+    pool: PagePool, source: ByteRanges, footer: Footer, group: RowGroup, leaves: Sequence[Leaf]
+) -> None:
+    """Refuses a row group with a list that exceeds the task's memory, before pyarrow reads it without any bound.
+
+    The pages of a column are read only if all its lists together exceed the limit for one row.
+
+    Raises:
+        BudgetError: a row is too large.
+    """
+    chunks_by_column: dict[str, list[tuple[Leaf, Chunk]]] = {}
+    for leaf in leaves:
+        if REPEATED in leaf.repetitions:
+            chunks_by_column.setdefault(leaf.path[0], []).append((leaf, footer.chunk(group, leaf)))
+    for name, chunks in chunks_by_column.items():
+        from mrcore.kernels.formats.parquet_nested import row_bytes_max, row_too_large
+
+        if sum(_entries_bytes(leaf, chunk) for leaf, chunk in chunks) > row_bytes_max():
+            size = sum(_longest_row_bytes(pool, source, footer, leaf, chunk) for leaf, chunk in chunks)
+            if size > row_bytes_max():
+                raise row_too_large(shown(footer.path), name, size)
+
+
+def _entries_bytes(leaf: Leaf, chunk: Chunk) -> int:
+    """Estimates the bytes of all entries of a repeated leaf in a row group."""
+    text_bytes = max(chunk.decoded_size, chunk.uncompressed_size) if leaf.physical == BYTE_ARRAY else 0
+    return chunk.values * (_ENTRY_BYTES + max(8, leaf.width)) + text_bytes
+
+
+def _longest_row_bytes(pool: PagePool, source: ByteRanges, footer: Footer, leaf: Leaf, chunk: Chunk) -> int:
+    """Returns the bytes of the longest row in a repeated leaf, or 0 if the native scan cannot read the leaf."""
+    from mrcore.kernels.formats.parquet_nested import longest_row_bytes
+    from mrcore.kernels.formats.parquet_pages import ColumnCursor
+
+    if why_unreadable(leaf, chunk) or (codec := codec_of(chunk.codec)) is None:
+        return 0
+    kind = _MEASURED_AS.get(leaf.physical, "binary")
+    definition, repetition = _levels_of(leaf.repetitions)
+    with suppress_unless_outage(InputError, ValueError):  # pyarrow reports damaged pages and bad values
+        cursor = ColumnCursor(pool, 0, leaf.path[0], leaf.physical, kind, leaf.width, definition)
+        cursor.open(source.read_into, shown(footer.path), chunk.start, chunk.size, codec, chunk.values)
+        return longest_row_bytes(cursor, kind, repetition)
+    return 0
 
 
 def _matched_levels(footer: Footer, layout: Layout, leaves: list[Leaf]) -> tuple[tuple[int, int], ...]:

@@ -25,7 +25,7 @@ from typing import Any
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.scan.bad_values import bad_value
-from mrcore.engine.scan.nested_columns import NestedColumn, nested_columns
+from mrcore.engine.scan.nested_columns import NestedColumn, check_row_sizes, nested_columns
 from mrcore.engine.scan.parquet_columns import AS_BATCHES, leaves_of, why_unreadable
 from mrcore.engine.scan.parquet_splits import Piece, Pruner, leaves_under, owned_groups, pieces_in, pieces_of
 from mrcore.errors import BadRecordError, shown
@@ -327,12 +327,18 @@ class ParquetReader:
         Args:
             leaves: the leaf of each requested column, or the reason why the whole file needs pyarrow.
         """
+
+        def read_with_pyarrow(file: TableFile, piece: Piece) -> Iterator[Columns]:
+            if object_of(fd) is None:  # the check would download the chunks of an object twice
+                check_row_sizes(self._pool, source, footer, piece.group, leaves_under(footer, self._wanted))
+            return self._read_with_pyarrow(file, piece, footer.path)
+
         file = None
         if isinstance(leaves, str):
             file = self._open_with_pyarrow(fd, footer.path, leaves)
             leaves = []
             for piece in pieces:
-                yield from self._read_with_pyarrow(file, piece, footer.path)
+                yield from read_with_pyarrow(file, piece)
             return
         self._begin_file(footer, leaves)
         leaves = [*leaves, *[leaf for column in self._nested.values() for leaf in column.leaves]]
@@ -340,7 +346,7 @@ class ParquetReader:
             chunks = [leaf and footer.chunk(piece.group, leaf) for leaf in leaves]
             if reason := _why_unreadable(leaves, chunks):
                 file = file or self._open_with_pyarrow(fd, footer.path, reason)
-                yield from self._read_with_pyarrow(file, piece, footer.path)
+                yield from read_with_pyarrow(file, piece)
                 continue
             try:
                 yield from self._read_piece(source, footer, piece, chunks)

@@ -11,6 +11,8 @@ from mrcore.kernels.formats.parquet_pages cimport ColumnCursor, PageBuffer, dama
 from mrcore.kernels.values.cells cimport MR_LAYOUT_DATE, MR_LAYOUT_TIMESTAMP, CellCodec, mr_layout, mr_room_left
 from mrcore.kernels.values.columns cimport Columns
 
+from mrcore.errors import BudgetError
+from mrcore.kernels.base.memory import TASK_MEMORY
 from mrcore.kernels.formats.parquet_pages import BadValueError
 
 
@@ -27,6 +29,7 @@ cdef extern from "formats/mr_parquet_nested.h" nogil:
     const size_t ENTRY_BYTES "sizeof(mr_nested_entry)"
     size_t mr_nested_size(const mr_column *, size_t)
     mr_status mr_nested_add(mr_nested_leaf *, const mr_layout *, mr_parquet_page *, const mr_column *, int)
+    mr_status mr_nested_measure(mr_parquet_page *, const mr_column *, size_t *, size_t *)
     void mr_nested_compact(mr_nested_leaf *)
     mr_status mr_nested_fetch(const mr_layout *, const mr_nested_node *, const uint16_t *, size_t, mr_column *, size_t,
                               size_t *, mr_room_left *)
@@ -34,6 +37,21 @@ cdef extern from "formats/mr_parquet_nested.h" nogil:
 cdef enum:
     WINDOW_BYTES = 256 << 10  # approximate limit on a leaf's read-ahead, and on the cells of one batch
     BUFFER_BYTES_MAX = 1 << 29  # so that offsets and cells stay below 2 GiB
+    ROW_SHARE = 3  # a row's entries may take a third of a task's memory, because its cell needs as much again
+
+
+def row_bytes_max():
+    """Returns the most bytes that the values and the levels of one row of a nested column may take in this task."""
+    return TASK_MEMORY.get() // ROW_SHARE
+
+
+def row_too_large(path, name, size):
+    """Returns the error for a row of the column ``name`` that takes ``size`` bytes or more."""
+    return BudgetError(
+        f"a list or map of {size:,} bytes or more is too large: {path}, column {name}: a task has "
+        f"{TASK_MEMORY.get():,} bytes of memory, and one row may take 1/{ROW_SHARE} of it: raise --memory (memory=), "
+        "lower -j (workers=), or leave the column out"
+    )
 
 
 cdef PageBuffer ensure_capacity(ColumnCursor cursor, PageBuffer old, size_t used, size_t more):
@@ -62,10 +80,17 @@ cdef class _Leaf:
         cdef bint may_continue = self.cursor.page.max_repetition and 0 < self.cursor.row < self.cursor.rows
         return self.state.rows - self.state.first_row - may_continue
 
-    cdef int read_ahead(self, bint checks_times) except -1:
-        """Buffers about one batch of rows, or ``WINDOW_BYTES`` if that is less, but at least one complete row."""
+    cdef Py_ssize_t read_ahead(self, bint checks_times, size_t row_bytes) except -1:
+        """Buffers about one batch of rows, or ``WINDOW_BYTES`` if that is less, but at least one complete row.
+
+        Args:
+            row_bytes: a lower bound on the bytes of the first row in the earlier leaves.
+
+        Returns:
+            That bound, including this leaf.
+        """
         cdef mr_nested_leaf *state = &self.state
-        cdef size_t count, size
+        cdef size_t count, size, own_bytes = 0
         checks_times &= self.layout.kind in (MR_LAYOUT_DATE, MR_LAYOUT_TIMESTAMP)
         if state.rows:
             mr_nested_compact(state)
@@ -80,11 +105,38 @@ cdef class _Leaf:
             state.entries = <void *>self.entries.at
             if status := mr_nested_add(state, self.layout, self.cursor.page, self.window.column, checks_times):
                 raise damaged(self.cursor, "invalid repetition levels") if status == MR_CORRUPT else BadValueError
-            if state.size + state.count * ENTRY_BYTES > WINDOW_BYTES and self.complete_rows():
-                break
+            size = state.size + state.count * ENTRY_BYTES
+            if size > WINDOW_BYTES:
+                if self.complete_rows():
+                    break
+                own_bytes = size
+                if row_bytes + own_bytes > row_bytes_max():
+                    raise row_too_large(self.cursor.path, self.cursor.name, row_bytes + own_bytes)
         if not self.complete_rows():
             raise damaged(self.cursor, "its pages have fewer rows than their row group")
-        return 0
+        return row_bytes + own_bytes
+
+
+def longest_row_bytes(ColumnCursor cursor not None, str kind, uint32_t max_repetition):
+    """Returns the bytes of the longest row in a repeated leaf, which a newly opened cursor reads as ``kind``."""
+    cdef _Leaf leaf = _Leaf()
+    cdef Columns window = Columns([kind])
+    cdef size_t count, current = 0, longest = 0
+    if not max_repetition:
+        raise ValueError("only a repeated leaf has rows of several entries")
+    cursor.page.max_repetition = max_repetition
+    cursor.page.definitions = leaf.state.definitions
+    try:
+        while count := cursor.available(0):
+            cursor.advance(count)
+            cursor.peek(window.column, NULL, count)
+            if mr_nested_measure(cursor.page, window.column, &current, &longest):
+                raise damaged(cursor, "invalid repetition levels")
+    finally:
+        cursor.page.definitions = NULL
+        cursor.page.max_repetition = 0
+        cursor.close()
+    return longest
 
 
 cdef class NestedCursor(ColumnCursor):
@@ -137,11 +189,11 @@ cdef class NestedCursor(ColumnCursor):
     cpdef Py_ssize_t available(self, size_t at) except -1:
         """Returns the number of rows that all leaves have buffered, or 0 if the current batch is large enough."""
         cdef _Leaf leaf
-        cdef size_t rows = MR_BATCH
+        cdef size_t rows = MR_BATCH, row_bytes = 0
         for leaf in self.leaves:
             leaf.state.first_row += self.passed_rows
             if not leaf.complete_rows():
-                leaf.read_ahead(self.checks_times)
+                row_bytes = leaf.read_ahead(self.checks_times, row_bytes)
             rows = min(rows, leaf.complete_rows())
         self.passed_rows = 0
         return 0 if at and self.buffer_used > WINDOW_BYTES else rows

@@ -15,6 +15,7 @@ from mrcore.errors import InputError
 from mrcore.formats.arrow.arrow_cells import cells_of, layout_of
 from mrcore.formats.arrow.arrow_types import STORED, name_of
 from mrcore.formats.row_form import Column, Parquet
+from mrcore.kernels.base.memory import TASK_MEMORY
 from mrcore.kernels.values.cell_types import nested_type
 
 LEAVES = {
@@ -177,3 +178,41 @@ def test_other_leaves_are_read_as_by_pyarrow(tmp_path, kind):
     for values in (lists, structs):
         pq.write_table(pa.table({"v": values}), tmp_path / "v.parquet")
         assert mr.read_parquet(tmp_path / "v.parquet").to_arrow(mr.Inline()) == pq.read_table(tmp_path / "v.parquet")
+
+
+LONG_LISTS = {
+    "ints": lambda count: pa.repeat(0, count),
+    "strings": lambda count: pa.repeat("x" * 152, count // 10),
+    "structs": lambda count: pa.StructArray.from_arrays([pa.repeat(0, count // 4)] * 4, list("abcd")),
+    "decimals": lambda count: pa.repeat(Decimal(1), count),
+}
+
+
+def count_rows(path, memory, **options):
+    """Reads the column ``v`` as a task with that memory does."""
+    layout = layout_of(pq.read_schema(path).field("v").type)
+    source = RowSource((), Parquet(), (Column("v", nested_type(layout)),), **options)
+    size = path.stat().st_size
+    token = TASK_MEMORY.set(memory)
+    try:
+        reader = ParquetReader(source, 1 << 26)
+        list(reader.batches(Span(bytes(path), 0, size, size)))
+    finally:
+        TASK_MEMORY.reset(token)
+    return reader.rows
+
+
+@pytest.mark.parametrize("name", LONG_LISTS)
+@pytest.mark.parametrize("options", [{}, {"whole": True, "as_batches": True}], ids=["columns", "batches"])
+def test_one_long_list_is_refused_and_many_short_ones_are_not(tmp_path, name, options):
+    values = LONG_LISTS[name](400_000)
+    long = pa.ListArray.from_arrays([0] * 1000 + [len(values)], values)
+    pq.write_table(pa.table({"v": long}), tmp_path / "long.parquet")
+    with pytest.raises(
+        mr.BudgetError, match=r"a list or map of .* is too large: .*long\.parquet, column v: .*--memory"
+    ):
+        count_rows(tmp_path / "long.parquet", 8 << 20, **options)
+    assert count_rows(tmp_path / "long.parquet", 32 << 20, **options) == 1000
+    short = pa.ListArray.from_arrays(range(0, len(values) + 1, len(values) // 10), values)
+    pq.write_table(pa.table({"v": short}), tmp_path / "short.parquet")
+    assert count_rows(tmp_path / "short.parquet", 8 << 20, **options) == 10
