@@ -20,7 +20,6 @@ from mrcore.kernels.join.lookup import Lookup
 from mrcore.kernels.values.columns import Columns
 from mrcore.stages import KINDS
 from mrcore.storage.intermediate.column_file import read_batches
-from mrcore.storage.intermediate.runfile import RunReader
 from mrcore.storage.intermediate.table_file import map_table
 from mrcore.storage.outputs.manifest import read_parts
 from tests.compatibility import batch_cases as cases
@@ -445,15 +444,8 @@ def test_the_run_files_of_interrupted_jobs_are_read_to_their_ends(release, tmp_p
         job = path.parents[1].name
         if not (path.is_file() and path.read_bytes().startswith(b"mrcrun")):
             continue
-        # Only its operator can parse the blocks of a window function. The footers of keyed stages count no records.
-        if (job, path.name) == ("window-function", "p1.0.0") or job.startswith(("process-", "asof-join")):
-            with RunReader(bytes(path)) as reader:
-                for segment in reader.check_footer():
-                    assert sum(map(len, reader.blocks(segment))) == segment.raw_bytes
-        else:
-            # Each record is checked, and decoded unless it has the raw bytes of Hadoop Streaming.
-            head, *_ = run_lines(bytes(path), blocks=True, records=0 if job.startswith("hadoop") else -1)
-            records[job] += int(re.search(r"(\d+) records", head)[1])
+        head, *_ = run_lines(bytes(path), blocks=True, records=-1)
+        records[job] += int(re.search(r"(\d+) records", head)[1])
     assert records["in-reduce"] == sum(len(set(text.split())) for text in cases.TEXTS.values())
 
 

@@ -7,6 +7,7 @@ directory, the parts are read and compared with its manifest. Nothing is written
 from __future__ import annotations
 
 import argparse
+import contextlib
 import itertools
 import os
 import sys
@@ -21,7 +22,7 @@ from mrcore.errors import CorruptionError, InputError, UsageError, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Iterable, Iterator, Sequence
     from typing import Any
 
     from mrcore.storage.intermediate.run_footer import Segment
@@ -32,6 +33,7 @@ MANIFEST = b"_manifest.json"
 MANIFEST_BYTES_MAX = 64 << 20  # about 100 times the size of a manifest with the maximum number of parts
 READ_BYTES = 1 << 20
 LINES_PER_WRITE = 1000
+EVENT_TIME_BYTES = 8  # the key of an event is its time and its order; see mrcore.kernels.streaming.event_records
 
 _NOTES = """\
 A run file holds a job's intermediate records, in segments that each belong to one partition. For each segment, inspect
@@ -39,7 +41,7 @@ prints a line with the partition, run number, byte offset, record count, raw siz
 largest block.
 
 --records prints each record as 'key TAB value'. For an inverted index, the value is a list of the form
-'document:count,...'.
+'document:count,...'. Window functions store batches of rows, each of which counts as one record.
 
 The exit status is 1 if the file is corrupt.
 """
@@ -189,6 +191,8 @@ def check_segment(reader: RunReader, segment: Segment) -> None:
                 segment.offset, f"the segment has {records} records, but the footer says {segment.records}"
             )
         return
+    if reader.kind == "values" and _has_own_layout(reader, segment):
+        return
     name = f"corrupt run file: {shown(reader.path)}, byte {segment.offset}, in this segment"
     # Only the job that wrote aggregate states can decode them.
     kind = "values" if reader.kind == "states" else reader.kind
@@ -203,16 +207,37 @@ def check_segment(reader: RunReader, segment: Segment) -> None:
         )
 
 
+def _has_own_layout(reader: RunReader, segment: Segment) -> bool:
+    """Whether a segment of the kind ``values`` holds something other than counted, sorted records.
+
+    The file does not name the operator that wrote it. Window functions count their batches. Keyed operators and spilled
+    aggregates count a whole segment as one record. If the result is true, all checksums have been verified.
+    """
+    from mrcore.stages.analytic.batch_runs import batches_in
+
+    batch_counts = itertools.takewhile(bool, (len(batches_in(block)) for block in reader.blocks(segment)))
+    if (batch_count := sum(batch_counts)) and batch_count == segment.records:
+        return True
+    if segment.records != 1:
+        return False
+    has_raw_values = False
+    has_only_event_keys = True  # the value of an event begins with a hash, which may happen to parse as Python values
+    for key, value in read_records(reader, segment):
+        has_raw_values |= not isinstance(value, tuple)
+        has_only_event_keys &= len(key) > EVENT_TIME_BYTES
+    # The last segment of a keyed operator's partition holds only the latest time.
+    return has_raw_values or has_only_event_keys or segment.raw_bytes == EVENT_TIME_BYTES
+
+
 def read_records(reader: RunReader, segment: Segment) -> Iterator[tuple[bytes, object]]:
     """Yields the (key, value) records of a segment in order.
 
-    Depending on the kind of run, a value is a sum, a list of (document, count), a tuple of values, or bytes. Pickles
-    are not loaded, because the file may be malicious.
+    Depending on the kind of run, a value is a sum, a list of (document, count), a tuple of values, text or bytes.
+    Pickles are not loaded, because the file may be malicious.
 
     Raises:
         CorruptionError: a block is corrupt. The message gives the file and the block's offset.
     """
-    from mrcore.kernels.python.codec import decode_values
     from mrcore.kernels.shuffle.buckets import BucketReader
     from mrcore.kernels.shuffle.merge import decode
     from mrcore.kernels.text.postings import decode as decode_postings
@@ -235,9 +260,33 @@ def read_records(reader: RunReader, segment: Segment) -> Iterator[tuple[bytes, o
             elif reader.kind == "states":
                 yield from _bytes_records(bytes(block))
             else:
-                yield from ((key, tuple(decode_values(value, _Pickle))) for key, value in _bytes_records(bytes(block)))
+                yield from _value_records(bytes(block), is_uncounted=segment.records == 1)
         except CorruptionError as error:
             raise reader.corrupt(offset, str(error)) from error
+
+
+def _value_records(block: bytes, *, is_uncounted: bool) -> Sequence[tuple[bytes, object]]:
+    """Returns the records in a block of the kind ``values``. Only Python values are decoded, each record's as a tuple.
+
+    Args:
+        is_uncounted: the block need not consist of records; see :func:`_has_own_layout`.
+    """
+    from mrcore.kernels.python.codec import decode_values
+    from mrcore.stages.analytic.batch_runs import batches_in
+
+    if batches := batches_in(block):
+        return [(b"", f"(a batch of {rows:,} rows in {stop - start:,} bytes)") for rows, start, stop in batches]
+    try:
+        records = list(_bytes_records(block))
+    except CorruptionError:
+        if not is_uncounted:
+            raise
+        return [(b"", f"({len(block):,} bytes)")]
+    with contextlib.suppress(CorruptionError):
+        return [(key, tuple(decode_values(value, _Pickle))) for key, value in records]
+    if all(value.endswith(b"\n") for _, value in records):  # the lines of Hadoop Streaming
+        return [(key, shown(value[:-1])) for key, value in records]
+    return records
 
 
 def _chunks(block: bytes) -> Iterator[bytes]:

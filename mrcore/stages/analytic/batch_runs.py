@@ -25,6 +25,7 @@ HEADER = struct.Struct("<II")
 # Bounds on the bytes that are buffered for one partition before they are written as a block.
 BLOCK_BYTES_MIN = 16 << 10
 BLOCK_BYTES_MAX = 256 << 10
+_CORRUPT_BATCH = "a batch of columns is corrupt or truncated"
 
 
 class BlockWriter:
@@ -67,6 +68,20 @@ class BlockWriter:
         self._run.segment(partition, [b"".join(batches)], batches.__len__)
 
 
+def batches_in(block: bytes | memoryview) -> list[tuple[int, int, int]]:
+    """Returns the row count, start and end of each batch in a block, or an empty list if it has another layout."""
+    batches = []
+    start = 0
+    while start < len(block):
+        rows, size = HEADER.unpack_from(block, start) if start + HEADER.size <= len(block) else (0, 0)
+        start += HEADER.size
+        if not 0 < rows <= BATCH or start + size > len(block):
+            return []
+        batches.append((rows, start, start + size))
+        start += size
+    return batches
+
+
 def read_partition(
     paths: Iterable[bytes], partition: int, types: Sequence[str], progress: Callable[[int], None]
 ) -> Iterator[Columns]:
@@ -81,13 +96,10 @@ def read_partition(
         with RunReader(path) as run:
             for segment in run.segments(partition):
                 for block in run.blocks(segment):
-                    start = 0
-                    while start < len(block):
-                        rows, size = HEADER.unpack_from(block, start) if start + HEADER.size <= len(block) else (0, 0)
-                        start += HEADER.size
-                        is_valid = 0 < rows <= BATCH and start + size <= len(block)
-                        if not is_valid or not decoder.decode(block, start, start + size, rows):
-                            raise run.corrupt(segment.offset, "a batch of columns is corrupt or truncated")
+                    if not (batches := batches_in(block)):
+                        raise run.corrupt(segment.offset, _CORRUPT_BATCH)
+                    for rows, start, stop in batches:
+                        if not decoder.decode(block, start, stop, rows):
+                            raise run.corrupt(segment.offset, _CORRUPT_BATCH)
                         yield batch
-                        start += size
                 progress(0)

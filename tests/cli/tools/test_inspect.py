@@ -9,6 +9,7 @@ import reference
 import xxhash
 
 from mrcore.kernels.shuffle.merge import encode_bytes_record
+from mrcore.stages.analytic.batch_runs import HEADER
 from mrcore.storage.intermediate.runfile import RunWriter
 
 CORPUS = Path(__file__).parents[2] / "fuzz" / "corpus" / "runfile"
@@ -246,3 +247,30 @@ def test_states_are_shown_as_bytes(shell):
     lines = shown(shell, "run", "--records")
     assert lines[0].startswith("run file, version 5, kind states: ")
     assert lines[-1] == "  \\x19\\x05\t03 00"
+
+
+def write_values(shell, blocks, records, name="run"):
+    with RunWriter(os.fsencode(shell.folder / name), 1, kind="values", sync=False) as run:
+        run.segment(0, blocks, lambda: records)
+    return name
+
+
+def test_the_lines_of_hadoop_streaming_are_shown_as_text(shell):
+    block = encode_bytes_record(b"be", b"1\n") + encode_bytes_record(b"to", b"two\twords\n")
+    assert shown(shell, write_values(shell, [block], 2), "--records")[3:] == ["  be\t1", "  to\ttwo\\twords"]
+
+
+def test_the_batches_of_a_window_function_are_counted(shell):
+    block = HEADER.pack(3, 5) + b"\xff" * 5 + HEADER.pack(1, 2) + b"\xff" * 2
+    lines = shown(shell, write_values(shell, [block], 2), "--records")
+    assert lines[3:] == ["  \t(a batch of 3 rows in 5 bytes)", "  \t(a batch of 1 rows in 2 bytes)"]
+    assert shell.run("inspect", write_values(shell, [block], 3, "miscounted")).status == 1
+
+
+def test_the_checksums_of_a_segment_without_records_are_verified(shell):
+    path = shell.folder / write_values(shell, [b"\xff" * 20, LONG], 1)
+    assert shown(shell, "run", "--records")[3:] == ["  \t(20 bytes)", "  \t(30 bytes)"]
+    path.write_bytes(path.read_bytes().replace(LONG, LONG.upper()))
+    done = shell.run("inspect", "run")
+    assert done.status == 1
+    assert b"checksum" in done.err
