@@ -6,7 +6,7 @@ import argparse
 
 from mrcore.base.terminal import needs_escapes
 from mrcore.cli.arguments.options import add_compression, add_verb, check_input_and_output, number_or_text
-from mrcore.cli.arguments.output_options import add_raw_control_chars
+from mrcore.cli.arguments.output_options import add_escape_formulas, add_raw_control_chars
 from mrcore.cli.arguments.row_options import add_rows, rows_of
 from mrcore.cli.parser import Commands, add_verbose
 from mrcore.cli.printing.output import check_open, write_out, write_pieces
@@ -61,7 +61,9 @@ def add_parser(verbs: Commands) -> None:
     )
     common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available RAM)")
     add_verbose(parser)
-    add_raw_control_chars(parser.group("output"))
+    output = parser.group("output")
+    add_escape_formulas(output)
+    add_raw_control_chars(output)
     add_compression(add_rows(parser))
     execution = parser.group("execution")
     execution.add_argument("--tmp", metavar="DIR", help="directory for intermediate files (default: $TMPDIR or /tmp)")
@@ -77,6 +79,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.dataflow.methods.summary import described_columns
 
     percentiles = _percentiles_of(arguments.percentiles)
+    if arguments.escape_formulas and arguments.json:
+        raise UsageError("--escape-formulas applies only to CSV, not to --json: remove it")
     check_input_and_output(arguments, closed)
     check_open()
     rows = selected(filtered(Dataset[object](rows_of(arguments, arguments.where)), arguments.where), arguments.select)
@@ -143,7 +147,12 @@ def _print(records: list[dict[str, Any]], arguments: argparse.Namespace) -> None
         from mrcore.formats.csv.csv_single_header import single_header
 
         body = [encode_below_header(list(record.values()), names) for record in records]
-        write_pieces([single_header(names, b","), *body], is_raw=arguments.raw_control_chars)
+        pieces = [single_header(names, b","), *body]
+        if arguments.escape_formulas:
+            from mrcore.formats.csv.formulas import FormulaEscaper
+
+            pieces = [FormulaEscaper("csv").feed(b"".join(pieces))]
+        write_pieces(pieces, is_raw=arguments.raw_control_chars)
 
 
 def _finite(value: object) -> object:

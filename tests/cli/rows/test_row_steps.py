@@ -185,6 +185,13 @@ def test_describe_prints_csv_and_does_not_pass_a_rounded_int_for_exact(shell):
     assert cells(output(shell, "describe", "a.csv"))[2][4:6] == ["1", "9007199254740992.0"]
 
 
+def test_describe_escapes_formulas_in_names_and_values(shell):
+    shell.write("a.csv", b'=name,n\n=1+1,-2\n"@a,b",-1\n')
+    rows = cells(output(shell, "describe", "--has-header", "--escape-formulas", "a.csv"))
+    assert [[row[0], *row[4:6]] for row in rows] == [["'=name", "'=1+1", "'@a,b"], ["n", "-2", "-1"]]
+    assert shell.run("describe", "--escape-formulas", "--json", "a.csv").failed(2, "applies only to CSV")
+
+
 def test_describe_names_the_type_that_its_statistics_have(shell):
     shell.write("a.csv", b"n,x\n1,1.5\nN/A,N/A\n10,2\n")
     rows = cells(shell.run("describe", "a.csv").out)
