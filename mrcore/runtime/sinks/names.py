@@ -148,6 +148,8 @@ def target_of(
         UsageError: the options contradict the name, or the compression is not supported for writing.
         OutputExistsError: the path of a partitioned output exists and is not a directory.
     """
+    if b"\0" in path:
+        raise UsageError(f"invalid output: {shown(path)}: a file name cannot contain NUL")
     remember_flag_like_names(path)
     if compression not in COMPRESSIONS:
         suggestion = did_you_mean(str(compression), COMPRESSIONS, f"choose from {', '.join(COMPRESSIONS)}")

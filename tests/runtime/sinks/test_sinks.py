@@ -11,6 +11,7 @@ import pytest
 import xxhash
 from native_verbs import MemorySink
 
+import mrcore as mr
 from mrcore.engine.spec import TaskResult
 from mrcore.errors import DiskFullError, OutputExistsError
 from mrcore.runtime.sinks.directory import DirectorySink
@@ -354,3 +355,8 @@ def test_a_full_disk_at_any_step_leaves_nothing(small_disk, tmp, kind):
         assert os.listdir(small_disk) == ["fill"]
         (small_disk / "fill").unlink()
     assert 0 < len(fitted) < 12
+
+
+def test_an_output_name_with_nul_is_a_usage_error(tmp_path):
+    with pytest.raises(mr.UsageError, match=r"a\\x00\.csv: a file name cannot contain NUL"):
+        mr.from_dicts([{"a": 1}]).write_csv(f"{tmp_path}/a\0.csv", executor=mr.Inline())
