@@ -109,7 +109,7 @@ class CsvRows:
                     )
             field_indices = [index_by_name.get(field) for field in fields]
             check_flags = [_checks_of(column, form) for column in self._wanted]
-            self._readers[header] = reader_of(form, header, self.columns, field_indices, check_flags)
+            self._readers[header] = reader_of(form, header, self.columns, field_indices, check_flags, path=path)
         return self._readers[header]
 
     def mended(self, reader: TextReader, row: bytes | bytearray) -> bytes:

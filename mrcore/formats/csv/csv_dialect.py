@@ -333,7 +333,7 @@ def _trial_parse(form: Csv, text: Text) -> _Trial:
         return _Trial(("header",) * _FAULTS_MAX, 0, 0)
     if header is None or not header.names:
         return _Trial((), 0, 0)
-    reader = reader_of(form, header, Columns(()), ())
+    reader = reader_of(form, header, Columns(()), (), path=text.path)
     offset = header.end
     while offset < len(head) and len(faults) < _FAULTS_MAX:
         reader.begin(head, offset)

@@ -14,10 +14,10 @@ from typing import Any
 from msgspec.structs import replace
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.errors import BadRecordError, shown
+from mrcore.errors import BadRecordError, InputError, shown
 from mrcore.formats.json.json_text import field_text
 from mrcore.formats.row_form import BOM, PairLines
-from mrcore.kernels.formats.csv import CsvReader
+from mrcore.kernels.formats.csv import FIELDS_MAX, CsvReader
 from mrcore.storage.inputs.remote_files import read_at
 
 TYPE_CHECKING = False
@@ -84,14 +84,30 @@ def split_rows(lines: Iterable[str], split: Split) -> Iterator[tuple[list[str], 
         yield cells, reader.line_num
 
 
+class _TooManyFieldsError(InputError, ValueError):
+    """A row has more fields than the native reader accepts."""
+
+
 def reader_of(
-    form: Csv, header: Header, columns: Columns, places: Sequence[int | None], guessed: Sequence[int] = ()
+    form: Csv,
+    header: Header,
+    columns: Columns,
+    places: Sequence[int | None],
+    guessed: Sequence[int] = (),
+    *,
+    path: bytes = b"",
 ) -> CsvReader:
     """Returns a native CSV reader that parses the rows below a header into ``columns``.
 
     Args:
         places: the index of each column in the header's names, or None if the file lacks the column.
+        path: the file, for the error if it has too many fields.
     """
+    if (field_count := max(header.leading + len(header.names), form.trailing)) > FIELDS_MAX:
+        raise _TooManyFieldsError(
+            f"too many fields: {shown(path) or 'the input'}: a row has {field_count:,} or more, and the limit is "
+            f"{FIELDS_MAX:,}: check the delimiter and the line ends, or read the file as lines of text"
+        )
     separators = form.separators_of(["" if place is None else header.names[place] for place in places])
     fields = [None if place is None else header.leading + place for place in places]
     return CsvReader(

@@ -4,6 +4,7 @@ from mrcore.kernels.values.columns import Columns, TextReader
 
 FAULTS: tuple[str, ...]
 FINDINGS: tuple[str, ...]
+FIELDS_MAX: int
 GUESSED: int
 GAPS: int
 SHORTEST: int

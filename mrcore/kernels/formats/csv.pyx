@@ -13,6 +13,7 @@ FAULTS = ("", "few fields", "many fields", "bare quote", "after quote", "open qu
           "zeros first", "not utf-8", "unnamed")
 # The names of the non-fatal irregularities to report to the user, in the order of mr_csv.h.
 FINDINGS = ("empty rows", "headers", "comments", "markers", "respelled")
+FIELDS_MAX = 1 << 20  # in a row
 # Flags for a column's entry in ``guessed``; see mr_csv.h.
 GUESSED = 1
 GAPS = 2
@@ -69,9 +70,9 @@ cdef class CsvReader(TextReader):
         cdef _c.mr_csv_separators *separator
         cdef mr_string *null
         present = [index for index in wanted if index is not None]
-        if not 1 <= fields <= 1 << 20 or len(wanted) != count or any(not 0 <= i < fields for i in present):
+        if not 1 <= fields <= FIELDS_MAX or len(wanted) != count or any(not 0 <= i < fields for i in present):
             raise ValueError(f"cannot read fields {wanted} into {count} columns from rows of {fields} fields")
-        if leading >= fields or trailing > 1 << 20:
+        if leading >= fields or trailing > FIELDS_MAX:
             raise ValueError(
                 f"too many leading ({leading}) or trailing ({trailing}) fields for rows of {fields} fields"
             )
