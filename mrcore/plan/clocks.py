@@ -32,6 +32,7 @@ from mrcore.plan.nodes import (
     Sample,
     Scan,
     Select,
+    SelectRemaining,
     Table,
     Tokens,
     Union,
@@ -73,7 +74,7 @@ def without_times(timed: Node, original: Node) -> Node:
         from mrcore.engine.functions.window_functions import visible
 
         return Apply(timed, "map", visible)
-    return Select(
+    return SelectRemaining(
         timed, tuple([(column.name, Col(column.name)) for column in columns if not column.name.startswith(HIDDEN)])
     )
 

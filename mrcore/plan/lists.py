@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import functools
 
+from msgspec.structs import replace
+
 from mrcore.engine.expr.expressions import Call, Col, Lit, columns_in, compact, fold, show
 from mrcore.engine.operators import row_spec
 from mrcore.engine.operators.row_spec import TypesOf, columns_used
@@ -299,7 +301,7 @@ def read_fields(plan: Node) -> Node:
             return Where(node.input, fit_lists(node.input, node.condition))
         if isinstance(node, Select):
             columns = tuple([(name, fit_lists(node.input, expression)) for name, expression in node.columns])
-            return Select(node.input, columns, node.keeps)
+            return replace(node, columns=columns)
         if not isinstance(node, GroupBy):
             return node
         # Must stay directly below the aggregation.

@@ -266,6 +266,12 @@ class SelectRemaining(Select, frozen=True, eq=False):
     """A projection that lists the remaining input columns, where the user named only those to drop or rename."""
 
 
+class SelectWithKeys(SelectRemaining, frozen=True, eq=False, kw_only=True):
+    """A projection that also outputs the JSON keys that are not among the names ``known``. Only rewrites insert it."""
+
+    known: tuple[str, ...]
+
+
 class SelectValues(Select, frozen=True, eq=False):
     """A projection that stands for the values of ``field()``, which a row method has converted to rows."""
 
@@ -287,6 +293,7 @@ class Order(Step, frozen=True, eq=False):
     by: tuple[tuple[str, bool], ...]
     names: tuple[str, ...] = ()  # the names of all columns; set by state_columns()
     columns: tuple[Column, ...] = ()  # the schema, if rows have no other columns
+    known: tuple[Column, ...] = ()  # the schema, if they may have
 
 
 class FirstOfOrder(Order, frozen=True, eq=False, kw_only=True):
@@ -305,7 +312,7 @@ class Best(Step, frozen=True, eq=False):
     Attributes:
         by: the grouping columns.
         order: the sort key within each group, in the format of ``Order.by``.
-        names, columns: as in :class:`Order`.
+        names, columns, known: as in :class:`Order`.
     """
 
     by: tuple[str, ...]
@@ -313,6 +320,7 @@ class Best(Step, frozen=True, eq=False):
     limit: int
     names: tuple[str, ...] = ()
     columns: tuple[Column, ...] = ()
+    known: tuple[Column, ...] = ()
 
 
 class Limit(Step, frozen=True, eq=False):
@@ -781,6 +789,10 @@ class Write(End, frozen=True, eq=False):
     columns: tuple[Column, ...] = ()  # the files' schema, if known; for text, the column with the lines, if any
     folders: tuple[Column, ...] = ()  # Hive partition columns; the rows arrive sorted by them
     text: TextOptions | None = None  # compression, and escaping of formulas
+
+
+class WriteFiles(Write, frozen=True, eq=False):
+    """The sink of a batch job that writes JSON rows to the user's files, and not to a data frame or another system."""
 
 
 class Store(Write, frozen=True, eq=False):

@@ -169,11 +169,18 @@ def has_all_columns(node: Node) -> bool:
     """Whether the schema lists every column of the rows. JSON may have more keys after the sampled first MiB."""
     if isinstance(node, nodes.Table):
         return not isinstance(node.form, JsonLines) or bool(node.steps)
+    if isinstance(node, nodes.SelectWithKeys):
+        return False
     if isinstance(node, nodes.GroupBy | nodes.Keyed) or (isinstance(node, nodes.Select) and not node.keeps):
         return True
     if isinstance(node, nodes.Apply) and getattr(node.code, "is_implied", False):  # see mrcore.plan.text_rows
         return can_materialize(columns_of(node) or ())
     return (_is_pass_through(node) or isinstance(node, _ROW_TRANSFORMS)) and all(map(has_all_columns, node.inputs))
+
+
+def reads_json(plan: Node) -> bool:
+    """Whether any input of a plan is a table of JSON."""
+    return any(isinstance(node, nodes.Table) and isinstance(node.form, JsonLines) for node in nodes.walk(plan))
 
 
 def partitioned_by(node: Node) -> str | None:
@@ -270,6 +277,7 @@ _NATIVE_INPUTS: dict[type[Node], tuple[type[Node], ...]] = {  # the input nodes 
     nodes.Sort: (nodes.Group,),
     nodes.SortLines: (nodes.Scan,),
     nodes.Write: (nodes.Group, nodes.GroupBy, nodes.Sort, nodes.SortLines),
+    nodes.WriteFiles: (nodes.Group, nodes.GroupBy, nodes.Sort, nodes.SortLines),
     nodes.Collect: (nodes.Group, nodes.GroupBy, nodes.Sort, nodes.SortLines, nodes.Distinct),
     nodes.Size: (nodes.Scan, nodes.Tokens, nodes.Group, nodes.Distinct),
     nodes.Verify: (nodes.Write, nodes.Collect, nodes.Size),

@@ -6,8 +6,8 @@ import msgspec
 
 from mrcore.base.notes import note
 from mrcore.formats.registry import COLUMNAR
-from mrcore.plan.nodes import Node, Write
-from mrcore.plan.properties import schema_of
+from mrcore.plan.nodes import Node, Write, WriteFiles
+from mrcore.plan.properties import reads_json, schema_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -49,6 +49,8 @@ def write_of(
         from mrcore.plan.folder_writes import write_in_folders
 
         end = msgspec.structs.replace(write_in_folders(elements, form, reducers, columns, by), text=text)
+    if elements.is_bounded and reads_json(elements):
+        end = WriteFiles(end.input, end.format, end.single, end.partitions, end.columns, end.folders, end.text)
     if form in COLUMNAR and any(column.type in ("string", "json") for column in columns):
         from mrcore.plan.typed_outputs import writing_numbers
 

@@ -111,16 +111,17 @@ def test_a_join_that_holds_many_small_files_keeps_a_key_of_the_last_one(tmp_path
 
 def test_a_late_key_is_named_if_only_drop_and_rename_follow(late, capfd):
     rows = mr.read_jsonl(late).rename({"a": "b"}).drop("text")
-    rows.collect(mr.Inline())
+    rows.to_arrow(mr.Inline())
     assert capfd.readouterr().err.startswith(SAID)
-    mr.read_jsonl(late).rename({"a": "b"}).select("b").collect(mr.Inline())
+    mr.read_jsonl(late).rename({"a": "b"}).select("b").to_arrow(mr.Inline())
     assert capfd.readouterr().err == ""
 
 
-def test_a_dropped_expression_is_not_computed_and_a_late_key_is_still_named(late, capfd):
+def test_a_dropped_expression_is_not_computed_and_a_late_key_is_still_kept_or_named(late, capfd):
     rows = mr.read_jsonl(late).with_columns(number=mr.col("text").cast(int, strict=True))
     kept = rows.sort("a", descending=True).drop("number", "text")
-    assert kept.collect(mr.Inline()) == [{"a": 3}, {"a": 2}] + [{"a": 1}] * 2 * COUNT
+    assert kept.collect(mr.Inline()) == [{"a": 3, "later": 6}, {"a": 2, "late": 5}] + [{"a": 1}] * 2 * COUNT
+    assert kept.to_arrow(mr.Inline()).to_pylist() == [{"a": 3}, {"a": 2}] + [{"a": 1}] * 2 * COUNT
     note = capfd.readouterr().err.splitlines()[0]
     assert note.startswith(SAID) and f"'late' in {late}" in note
 

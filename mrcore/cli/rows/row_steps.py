@@ -243,7 +243,7 @@ def _sorted_sample(rows: Rows, arguments: argparse.Namespace, order: Mapping[str
 
     Sampling first and sorting afterwards is equivalent to the reverse, and has fewer rows to sort.
     """
-    from mrcore.dataflow.methods.row_methods import column, new_name, with_known_columns
+    from mrcore.dataflow.methods.row_methods import column, new_name, project_columns, with_known_columns
 
     size = sample_size(arguments.sample)
     seed = arguments.seed or 0
@@ -265,4 +265,4 @@ def _sorted_sample(rows: Rows, arguments: argparse.Namespace, order: Mapping[str
     else:
         sample = rows.with_columns(random.alias(rank)).sort_by(rank).limit(size)
         sample = _sorted(sample, {**order, position: False})
-    return sample.select(*map(column, names))
+    return project_columns("sample", sample, {name: name for name in names})

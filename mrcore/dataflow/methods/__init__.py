@@ -7,7 +7,7 @@
 - Joins and keyed state: ``asof_join``, ``null_safe_join`` and ``keyed_methods``.
 - Python elements: ``element_methods``, ``task_methods`` and ``piping``.
 - Base classes of ``Dataset``: ``corpus_methods``, ``kafka_methods`` and ``postgres_methods``.
-- Support: ``column_checks``, ``operand_columns``, ``time_averages`` and ``arrow_stream``.
+- Support: ``column_checks``, ``key_selectors``, ``operand_columns``, ``time_averages`` and ``arrow_stream``.
 
 These modules work on whole datasets. The methods of column expressions are in :mod:`mrcore.dataflow.expr`.
 """

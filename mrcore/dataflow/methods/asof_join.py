@@ -25,6 +25,7 @@ from mrcore.kernels.analytic.asof_join import STRATEGIES
 from mrcore.kernels.values.cell_types import scale_of
 from mrcore.plan import nodes
 from mrcore.plan.coercion import fit_join_keys
+from mrcore.plan.json_keys import needing_keys
 from mrcore.plan.schemas import DAYS, SECONDS, TIMEDELTA, unused_name
 from mrcore.windowing.times import DAY, TIME_MAX, UNITS, parse_duration
 
@@ -96,11 +97,11 @@ def join_asof(
     right_outputs = [(old + suffix if old in names[0] else old, old) for old in names[1] if old not in dropped]
     _check_names([*names[0], *[new for new, _ in right_outputs]])
     dataset_class = type(inputs[0])
-    coerced = fit_join_keys([inputs[0].plan, versions.plan], keys)
+    coerced = fit_join_keys([inputs[0].plan, needing_keys(versions.plan, only_whole=True)], keys)
     times = (on[0][0], on[1][0])
     # Streams, and batch jobs that search by event time, use the keyed streaming operator.
     if strategy == "backward" and is_by_event_time(coerced, times):
-        sides = [dataset_class(side) for side in coerced]
+        sides = [dataset_class(needing_keys(coerced[0], only_whole=True)), dataset_class(coerced[1])]
         if delete_flag:
             sides[1] = dataset_class(
                 nodes.Select(coerced[1], (*[(old, Col(old)) for old in names[1]], (DELETED, Col(delete_flag))))

@@ -17,6 +17,7 @@ from mrcore.formats.row_form import NUMBERS, Column
 from mrcore.plan import nodes
 from mrcore.plan.clocks import clocked, is_event_time, is_operator, timed_origins
 from mrcore.plan.joins import joined_columns, right_output_names
+from mrcore.plan.json_keys import needing_keys
 from mrcore.plan.keyed import key_name, keyed_node, late_for, late_sides, results_of
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
@@ -87,7 +88,8 @@ def interval_join(join: nodes.Join, before: Any, after: Any, name: Any, *, keeps
     if before_us + after_us < 0:
         raise UsageError(f"join(before={before!r}, after={after!r}): the interval is empty: increase before= or after=")
     _check_same_kind("join", join.left, join.right)
-    sides = _with_common_keys((join.left, join.right), (join.left_on, join.right_on))
+    right_rows = join.right if join.how in ("semi", "anti") else needing_keys(join.right, only_whole=True)
+    sides = _with_common_keys((needing_keys(join.left, only_whole=True), right_rows), (join.left_on, join.right_on))
     keyed = keyed_node(
         "join", sides, functools.partial(IntervalJoin, join.how, before_us, after_us), name=operator_name(name)
     )

@@ -56,7 +56,7 @@ def null_safe_join(join: nodes.Join, *, keeps_keys: bool) -> nodes.Node:
 
 
 def _projected(rows: nodes.Node, names: list[str]) -> nodes.Select:
-    """Projects rows to the named columns. JSON keys outside the schema are dropped with a note, as by ``drop()``."""
+    """Projects rows to the named columns. JSON keys outside the schema are handled as by ``drop()``."""
     is_timed = not rows.is_bounded or has_event_time(rows)  # the step that prints the note would lose the event times
     source = rows if is_timed else without_extra_keys(rows, columns_of(rows) or ())
     return nodes.SelectRemaining(source, tuple([(name, Col(name)) for name in names]))

@@ -84,7 +84,7 @@ class OperandColumns:
         return self.column_for(Expr(sort_key_of(self.rows.plan, name)), is_planned=True)
 
     def projected(self) -> Dataset[Any]:
-        """Returns the rows with only the original and temporary columns. Other JSON keys are dropped with a note."""
+        """Returns the rows with the original and temporary columns as their only columns."""
         return project_columns(
             self._method, self.rows, {name: name for name in (*self.names, *self._temporary.values())}
         )

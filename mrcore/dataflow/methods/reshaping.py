@@ -6,15 +6,20 @@ from typing import Any
 
 from mrcore.dataflow.expr.expressions import Expr, all_of, lit
 from mrcore.dataflow.expr.selection import column_names, existing_names
+from mrcore.dataflow.methods.key_selectors import key_patterns
 from mrcore.dataflow.methods.row_methods import NUMBERS, as_key, column, new_name, project_columns
 from mrcore.errors import UsageError, wrong_column_type
+from mrcore.formats.row_form import JsonLines
+from mrcore.plan.json_keys import ALL_KEYS, UnnestedKeys, needing_keys
 from mrcore.plan.lists import field_names, is_ambiguous
+from mrcore.plan.nodes import Table
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.dataflow.dataset import Dataset
+    from mrcore.plan.schemas import Origin
 
     Rows = Dataset[Any]
 
@@ -28,6 +33,8 @@ def pivoted(rows: Rows, on: Any, index: Any, values: Any, function: str | None) 
         existing_names("pivot", rows.plan, [] if argument is None else [argument]) for argument in (on, index, values)
     ]
     remaining = [name for name in rows.columns if name not in (*by, *keys, *value_columns)]
+    if index is None or values is None:
+        rows = type(rows)(needing_keys(rows.plan))
     keys = remaining if index is None else keys
     value_columns = remaining if values is None else value_columns
     if len(by) != 1 or keys is value_columns or not keys or not value_columns or function not in (None, *FUNCTIONS):
@@ -66,6 +73,7 @@ def unpivoted(rows: Rows, on: Any, index: Any, names: tuple[str, str]) -> Rows:
     value_columns = non_keys if on is None else existing_names("unpivot", rows.plan, [on])
     if not value_columns:
         raise UsageError("unpivot() needs at least one column that is not in index")
+    rows = type(rows)(needing_keys(rows.plan, ALL_KEYS if on is None else key_patterns(rows.plan, [on])))
     types = {rows.schema[name] for name in value_columns}
     values = [column(name) for name in value_columns]
     if len(types) > 1:
@@ -86,16 +94,39 @@ def unnested(rows: Rows, columns: Any) -> Rows:
         objects = [name for name in names if field_names(rows.plan, name)]
     sources: dict[str, str] = {}  # the source of each output column
     fields: dict[str, Expr] = {}  # the expression of each temporary column
+    object_fields = {name: _fields_of(rows, name) for name in names if name in objects}
     for name in names:
-        for key, value in (_fields_of(rows, name) if name in objects else {name: column(name)}).items():
+        for key, value in object_fields.get(name, {name: column(name)}).items():
             if key in sources:
-                outer = name if name in objects else next(outer for outer in objects if key in _fields_of(rows, outer))
+                outer = name if name in objects else next(outer for outer in objects if key in object_fields[outer])
                 remedy = f"write select(mr.col({outer!r}).struct.field({key!r}).alias('other'), ...) instead"
                 raise UsageError(f"unnest() would make column {key!r} twice: {remedy}")
             sources[key] = new_name(rows, f"field {len(sources)}") if name in objects else name
             if name in objects:
                 fields[sources[key]] = value
-    return project_columns("unnest", rows.with_columns(**fields) if fields else rows, sources)
+    sampled = tuple(
+        [(name, tuple(known)) for name, known in object_fields.items() if _may_have_late_fields(rows, name)]
+    )
+    rows = rows.with_columns(**fields) if fields else rows
+    return project_columns("unnest", type(rows)(UnnestedKeys(rows.plan, objects=sampled)) if sampled else rows, sources)
+
+
+def _may_have_late_fields(rows: Rows, name: str) -> bool:
+    """Whether a column of a batch job holds objects from JSON files, whose fields are known only from a sample."""
+    from mrcore.plan.nested_types import is_json_value
+
+    origins = (schema_of(rows.plan) or NO_COLUMNS).field(name).lineage.origins
+    return rows.plan.is_bounded and any(
+        is_json_value(origin) and not _has_declared_fields(origin) for origin in origins
+    )
+
+
+def _has_declared_fields(origin: Origin) -> bool:
+    """Whether a reader's ``schema`` lists the fields of an object, and so leaves out all others."""
+    table = origin.source
+    if not (isinstance(table, Table) and isinstance(table.form, JsonLines) and table.form.is_closed):
+        return False
+    return any(field.path[:1] == origin.column.path[:1] for field in table.inner)
 
 
 def _fields_of(rows: Rows, name: str) -> dict[str, Expr]:

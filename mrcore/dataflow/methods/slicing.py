@@ -53,10 +53,7 @@ def every_nth(rows: Rows, n: int, offset: int) -> Rows:
 
 
 def _sliceable_plan(method: str, rows: Rows) -> nodes.Node:
-    """Checks that the rows are bounded and have a schema, and returns a plan that columnar files can store.
-
-    JSON keys outside the schema are dropped, as by ``drop()``.
-    """
+    """Checks that the rows are bounded and have a schema, and returns a plan that columnar files can store."""
     if not rows.plan.is_bounded:
         raise UsageError(
             f"{method}() cannot number a stream, because its files have no defined order: remove follow=True"

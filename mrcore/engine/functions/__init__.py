@@ -145,9 +145,24 @@ def _drop_other_keys(drop: row_conversions.DropOtherKeys) -> Step:
 
 
 def _pack_other_keys(pack: row_conversions.PackOtherKeys) -> Step:
-    from mrcore.engine.functions.other_keys import CarriedKeys, KeysAsText
+    from mrcore.engine.functions.other_keys import CarriedKeys, KeysAlsoAsText, KeysAsText
 
-    return "map", CarriedKeys(pack.columns[:-1]) if pack.is_reversible else KeysAsText(pack.columns)
+    if pack.is_reversible:
+        return "map", CarriedKeys(pack.columns)
+    return "map", KeysAlsoAsText(pack.columns) if pack.keeps else KeysAsText(pack.columns)
+
+
+def _select_with_other_keys(step: row_conversions.SelectWithOtherKeys) -> Step:
+    from mrcore.engine.functions.other_keys import SelectedWithKeys
+    from mrcore.engine.functions.row_functions import Computed
+
+    return "map", SelectedWithKeys(Computed(step.select.columns, keeps=False), step.known)
+
+
+def _match_other_keys(match: row_conversions.MatchOtherKeys) -> Step:
+    from mrcore.engine.functions.other_keys import MatchedKeys
+
+    return "map", MatchedKeys(match.columns, (), match.ignored, match.refused)
 
 
 def _restore_other_keys(restore: row_conversions.RestoreOtherKeys) -> Step:
@@ -223,6 +238,10 @@ OPERATORS: dict[str, Implementation] = {
     "restore other keys": Implementation(
         "mrcore.engine.operators.row_conversions.RestoreOtherKeys", _restore_other_keys
     ),
+    "select with other keys": Implementation(
+        "mrcore.engine.operators.row_conversions.SelectWithOtherKeys", _select_with_other_keys
+    ),
+    "match other keys": Implementation("mrcore.engine.operators.row_conversions.MatchOtherKeys", _match_other_keys),
     "folders": Implementation("mrcore.engine.operators.row_conversions.DivideIntoFolders", _divide_into_folders),
     "encode rows": Implementation("mrcore.engine.operators.row_conversions.EncodeRows", _encode_rows),
     "tokenize": Implementation("mrcore.engine.operators.text.Tokenize", _tokenize),

@@ -46,6 +46,7 @@ _PAIR_JOINS = "mrcore.kernels.python.pair_joins"
 _PAIRS = "mrcore.engine.functions.pair_functions"
 _DECODED = "mrcore.engine.functions.decoded"
 _ROWS = "mrcore.engine.functions.row_functions"
+_OTHER_KEYS = "mrcore.engine.functions.other_keys"
 _KNOWN = "mrcore.engine.functions.known_columns"
 _MAKERS = "mrcore.engine.functions.row_makers"
 _IMPLIED = "mrcore.engine.functions.implied_rows"
@@ -99,7 +100,8 @@ BUILTINS: dict[str, Definition] = {
     "TextOfRow": Definition(_IMPLIED, {"names": _Names, "is_bytes": bool}, is_shown=True),
     "PairOf": Definition(_ROWS, {"name": str, "number": str}),
     "WithoutColumns": Definition(_KNOWN, {"columns": _Columns, "inner": _Columns, "dropped": _Names}, is_shown=True),
-    "KeysOfText": Definition("mrcore.engine.functions.other_keys", {"columns": _Columns, "name": str}, is_shown=True),
+    "KeysOfText": Definition(_OTHER_KEYS, {"columns": _Columns, "name": str}, is_shown=True),
+    "LateFields": Definition(_OTHER_KEYS, {"columns": _Columns, "objects": tuple[tuple[str, _Names], ...]}),
     # Rows with values that the kernels do not support.
     "KeyOfRow": Definition(_ROWS, {"by": _Names, "apart": bool}),
     "RowOfGroup": Definition(_ROWS, _GROUPS, "group_by", is_shown=True),

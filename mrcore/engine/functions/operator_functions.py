@@ -184,6 +184,8 @@ class JoinedRows(HoldsRows):
             for name in self.floats:
                 if row.get(name) is not None:
                     row[name] = float(row[name])
+            if len(row) > len(self.left_names) and not is_filter:
+                row = self._with_hidden_keys_renamed(row)
             if is_filter:
                 if bool(right_count) == (self.how == "semi"):
                     yield row
@@ -203,6 +205,16 @@ class JoinedRows(HoldsRows):
                 floats = {name: float(keys[name]) for name in self.floats if keys[name] is not None}
                 joined = {**dict.fromkeys(self.left_names), **keys, **floats, **right_columns}
                 yield self._with_other_keys(joined, row) if has_extra_keys else joined
+
+    def _with_hidden_keys_renamed(self, left: Row) -> Row:
+        """Returns a left row with ``_left`` appended to the JSON keys that a right column would overwrite."""
+        taken = dict(self.taken)
+        for name in [name for name in taken if name in left]:
+            key = name
+            while key in left or key in taken:
+                key += "_left"
+            left = {key if old == name else old: value for old, value in left.items()}
+        return left
 
     def _with_other_keys(self, joined: Row, right: Row) -> Row:
         """Adds the JSON keys of a right row that are not among its columns to a joined row, and returns that row."""

@@ -61,10 +61,12 @@ class PackOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag=
     Attributes:
         is_reversible: whether the text preserves nulls and key order, for :class:`RestoreOtherKeys`. Otherwise it is
             canonical, so that equal rows have equal text.
+        keeps: the row keeps the keys as well.
     """
 
     columns: tuple[Column, ...]
     is_reversible: bool
+    keeps: bool = False
 
     def describe(self) -> str:
         return "other keys as text"
@@ -86,7 +88,36 @@ class RestoreOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, t
         return selection_of(self.columns)
 
 
-ON_OTHER_KEYS = (DropOtherKeys, PackOtherKeys, RestoreOtherKeys)
+class SelectWithOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag="select with other keys"):
+    """A projection that also outputs the keys that are not among the names ``known``."""
+
+    select: Select
+    known: tuple[str, ...]
+
+    @property
+    def method(self) -> str:
+        return self.select.method
+
+    def describe(self) -> str:
+        return self.select.describe()
+
+    def native_step(self, columns: Mapping[str, Column]) -> Select | None:
+        return self.select.native_step(columns)
+
+
+class MatchOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag="match other keys"):
+    """Drops the extra keys that match a regular expression in ``ignored``, and rejects those that match ``refused``."""
+
+    columns: tuple[Column, ...]
+    ignored: tuple[str, ...]
+    refused: tuple[str, ...]
+
+    def native_step(self, columns: Mapping[str, Column]) -> Select:
+        return Select((), keeps=True)
+
+
+ON_OTHER_KEYS = (DropOtherKeys, PackOtherKeys, RestoreOtherKeys, MatchOtherKeys)
+KEEP_OTHER_KEYS = (SelectWithOtherKeys, PackOtherKeys, RestoreOtherKeys)
 
 
 class DivideIntoFolders(Operator, msgspec.Struct, frozen=True, array_like=True, tag="folders"):

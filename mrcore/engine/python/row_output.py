@@ -73,7 +73,8 @@ class RowTaker:
         self._take = take
         self._ctx = ctx
         self._results = [column.name for column in columns_after(input_columns, steps)]
-        self._carried = input_columns.index(CARRIED_KEYS) if CARRIED_KEYS in input_columns else None
+        input_names = [column.name for column in input_columns]
+        self._carried = input_names.index(CARRIED_KEYS.name) if CARRIED_KEYS.name in input_names else None
         self._types = [column.type for column in columns_after(input_columns, steps)]
         self._top: TopFilter | None = None
         self._sorted_by: tuple[str, ...] = ()

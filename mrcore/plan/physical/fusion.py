@@ -294,7 +294,8 @@ def reduced_columns(stage: Stage) -> Columns:
 
 def _native_merge(stage: Stage) -> tuple[RowMerging, Columns] | None:
     """Returns the native form of a stage's join, sort or top-N, and its output columns; None if there is none."""
-    if stage.merge is None:
+    # Only a map task checks its batches for packed JSON keys.
+    if stage.merge is None or any(isinstance(operator, RestoreOtherKeys) for operator in stage.after):
         return None
     inputs = []
     for source in stage.sources:

@@ -15,6 +15,7 @@ from typing import cast
 
 import msgspec
 
+from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.operators import Operator
 from mrcore.engine.operators.pairs import GroupPairs, KeyOrder
@@ -35,7 +36,7 @@ from mrcore.engine.operators.row_spec import (
 from mrcore.engine.operators.user_functions import MAP_PARTITIONS, PythonFunction, wrap
 from mrcore.errors import UsageError
 from mrcore.formats.registry import COLUMNAR
-from mrcore.formats.row_form import ROW_NUMBER, WIDE_TYPES, Column, ColumnFiles, Parquet, logical_column
+from mrcore.formats.row_form import CARRIED_KEYS, ROW_NUMBER, WIDE_TYPES, Column, ColumnFiles, Parquet, logical_column
 from mrcore.kernels.values.cell_types import is_cell
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node, walk
@@ -536,6 +537,10 @@ class _Lowering:
         ordered = ordered or isinstance(node, nodes.Cache)
         if node.columns and can_materialize(node.columns):
             return self._materialize(stage, node.columns, ordered=ordered, kept=True, cell=cell)
+        if isinstance(node, nodes.SortedRows) and (packed := _packed_keys(stage)) is not None:
+            return _append_operators(
+                self._materialize(packed.stage, packed.columns, ordered=ordered, kept=True), packed.restore
+            )
         if isinstance(node, nodes.SortedRows):  # only a stage without a shuffle reads elements in their order
             stage = self._close(stage, ordered=True)
         return self._close(stage, ordered=ordered, kept=True, cell=cell)
@@ -584,6 +589,8 @@ class _Lowering:
         is_scan = stage.exchange is None and not isinstance(stage.sources[0].read, Output)
         if not _is_fused(stage) and not is_scan and columns and can_materialize(columns):
             return self._close_as_rows(stage, columns)
+        if (packed := _packed_keys(stage)) is not None:
+            return _append_operators(self._close_as_rows(packed.stage, packed.columns), packed.restore)
         return self._close_fused(stage, ordered=False)
 
     def _end(self, node: nodes.End, stage: Stage, *, ordered: bool) -> Stage:
@@ -609,9 +616,11 @@ class _Lowering:
                 stage = self._close_fused(stage, ordered=ordered)
                 is_table = node.single and node.format in COLUMNAR and can_materialize(node.columns)
                 if stage.exchange is not None and is_table:  # else the driver would merge lines, and convert them
-                    stage = self._materialize(stage, node.columns, ordered=ordered)
+                    # A projection would drop the extra JSON keys, which the encoder rejects as the writer would.
+                    stage = self._close_as_rows(stage, node.columns, ordered=ordered)
                 elif stage.exchange is not None and isinstance(node, nodes.Store):  # its parts are only concatenated
-                    stage = self._in_order(stage, node.columns)
+                    has_only_columns = all(source.key is not None and source.key.columns for source in stage.sources)
+                    stage = self._in_order(stage, node.columns if has_only_columns else ())
         reader = self._close(stage, emit, ordered=ordered)
         self._ends.append(len(self._stages) - 1)
         return reader
@@ -620,6 +629,8 @@ class _Lowering:
         """Closes a stage and returns a stage without a shuffle that scans its elements in order."""
         if _is_reduced_natively(stage, columns):
             return self._materialize(stage, columns, ordered=True)
+        if (packed := _packed_keys(stage)) is not None:
+            return _append_operators(self._materialize(packed.stage, packed.columns, ordered=True), packed.restore)
         return self._close(stage, ordered=True)
 
     def _in_logical_order(self, stage: Stage) -> Stage:
@@ -887,6 +898,28 @@ def _sorted_columns(stage: Stage) -> Columns:
 
     columns = reduced_columns(stage) if isinstance(stage.merge, RowSort) and stage.merge.key.columns else ()
     return columns if can_materialize(columns) else ()
+
+
+class _PackedKeys(NamedTuple):
+    """A stage that outputs ``columns``, the last of which holds extra JSON keys, and the operator that unpacks them."""
+
+    stage: Stage
+    columns: Columns
+    restore: Operator
+
+
+def _packed_keys(stage: Stage) -> _PackedKeys | None:
+    """Prepares a native sort, top-N or join that passes on extra JSON keys for column files; None for other stages."""
+    if stage.merge is None:
+        return None
+    from mrcore.engine.operators.row_conversions import KEEP_OTHER_KEYS, PackOtherKeys, RestoreOtherKeys
+    from mrcore.plan.physical.fusion import reduced_columns
+
+    columns = reduced_columns(stage) if any(isinstance(step, KEEP_OTHER_KEYS) for step in stage.operators) else ()
+    if not columns or not can_materialize(columns) or any(column.name == CARRIED_KEYS.name for column in columns):
+        return None
+    packed = (*columns, CARRIED_KEYS)
+    return _PackedKeys(_append_operators(stage, PackOtherKeys(packed, True)), packed, RestoreOtherKeys(columns))
 
 
 def _is_reduced_natively(stage: Stage, columns: Columns) -> bool:

@@ -18,6 +18,10 @@ def operator_of(node: nodes.Node) -> Operator | None:
     match node:
         case nodes.Where():
             return row_spec.Where(node.condition)
+        case nodes.SelectWithKeys():
+            from mrcore.engine.operators.row_conversions import SelectWithOtherKeys
+
+            return SelectWithOtherKeys(row_spec.Select(node.columns), node.known)
         case nodes.Select():
             return row_spec.Select(node.columns, node.keeps)
         case nodes.Explode() | nodes.Clocked() | nodes.InWindows() | nodes.LateForDays():
@@ -55,7 +59,7 @@ def _builtin_operator(kind: str, function: Any) -> Operator | None:
         return builtin
     from mrcore.engine.functions.elements import TokensOf
     from mrcore.engine.functions.known_columns import KnownColumns
-    from mrcore.engine.functions.other_keys import KeysAsText
+    from mrcore.engine.functions.other_keys import CarriedKeys, KeysAlsoAsText, KeysAsText, MatchedKeys, RestoredKeys
     from mrcore.engine.functions.row_functions import ColumnOf
     from mrcore.engine.operators import row_conversions
     from mrcore.engine.operators.text import Tokenize
@@ -68,5 +72,10 @@ def _builtin_operator(kind: str, function: Any) -> Operator | None:
         case KnownColumns():
             return row_conversions.DropOtherKeys(function.columns)
         case KeysAsText():
-            return row_conversions.PackOtherKeys(function.columns, is_reversible=False)
+            is_reversible = isinstance(function, CarriedKeys)
+            return row_conversions.PackOtherKeys(function.columns, is_reversible, isinstance(function, KeysAlsoAsText))
+        case RestoredKeys():
+            return row_conversions.RestoreOtherKeys(function.columns)
+        case MatchedKeys():
+            return row_conversions.MatchOtherKeys(function.columns, function.ignored, function.refused)
     return None

@@ -13,7 +13,7 @@ Start with :func:`prepare`, which applies the rules in order. The modules, by to
 - Faster equivalents: ``line_tables``, ``column_values``, ``row_counts``, ``shifted_sums``.
 - Nested, wide and JSON values: ``cells``, ``cell_expressions``, ``cell_aggregates``, ``json_columns``,
   ``typed_fields``, ``over_encodings``, ``keyed_inputs``.
-- Exact output: ``output_types``, ``number_spellings``, ``carried_columns``.
+- Exact output: ``output_types``, ``number_spellings``, ``carried_columns``, ``kept_keys``.
 - Choosing native or Python operators, during lowering: ``tiers``, ``python_tier``, ``row_shuffles``,
   ``element_shuffles``, ``timed_stages``.
 - CLI options: ``raw_texts``, ``without_combiners``.
@@ -25,7 +25,7 @@ from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import PLAIN_TYPES
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Write, rebuild, walk
-from mrcore.plan.properties import schema_of
+from mrcore.plan.properties import reads_json, schema_of
 from mrcore.plan.rewrite.caches import use_caches
 from mrcore.plan.rewrite.row_columns import state_columns, type_expressions
 from mrcore.plan.rewrite.rules import RULES, forget_times, share
@@ -78,6 +78,10 @@ def prepare(plan: Node, memory: int | None = None, *, skips_bad: bool = False) -
 
         plan = read_line_tables(plan)
     plan = forget_times(plan)
+    if is_batch and any(map(_concerns_json_keys, walk(plan))) and reads_json(plan):
+        from mrcore.plan.rewrite.kept_keys import keep_extra_keys
+
+        plan = keep_extra_keys(plan, skips_bad=skips_bad)
     plan = group_values(plan)
     if nodes.Keyed in kinds:
         from mrcore.plan.rewrite.keyed_inputs import with_last_events
@@ -153,6 +157,11 @@ def prepare(plan: Node, memory: int | None = None, *, skips_bad: bool = False) -
 
         plan = use_cells(plan)
     return rewrite(use_caches(plan))
+
+
+def _concerns_json_keys(node: Node) -> bool:
+    """Whether a node is a projection that may pass on extra JSON keys, or may be a marker for them."""
+    return isinstance(node, nodes.SelectRemaining) or (isinstance(node, nodes.Select) and not node.columns)
 
 
 def _has_input_of_several_joins(plan: Node) -> bool:

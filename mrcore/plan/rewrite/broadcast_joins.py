@@ -12,7 +12,9 @@ from collections import Counter
 import msgspec
 
 from mrcore.engine.expr.expressions import is_native
+from mrcore.formats.discovery.paths import options_of
 from mrcore.kernels.join.lookup import HOWS
+from mrcore.plan.json_keys import may_have_extra_keys
 from mrcore.plan.nodes import (
     GroupBy,
     Join,
@@ -72,7 +74,10 @@ def _broadcast_limits(nodes: Sequence[Node], max_bytes: int) -> dict[bytes, int]
     """
     limits: dict[bytes, int] = {nodes[-1].digest: 0}
     consumer_counts = Counter(source.digest for node in nodes for source in node.inputs)
+    written: set[bytes] = set()  # the nodes whose rows reach a writer with any extra JSON keys
     for node in reversed(nodes):
+        if isinstance(node, Write) or node.digest in written:
+            written.update([source.digest for source in node.inputs if may_have_extra_keys(source)])
         input_limit = 0
         if isinstance(node, GroupBy):
             input_limit = (
@@ -82,11 +87,19 @@ def _broadcast_limits(nodes: Sequence[Node], max_bytes: int) -> dict[bytes, int]
             input_limit = WRITTEN_BYTES if node.columns and not node.single and node.partitions is None else 0
         elif isinstance(node, Join):
             input_limit = 0 if node.maintain_order else limits[node.digest]
+            if node.digest in written and node.how not in ("semi", "anti") and _has_late_keys(node.right):
+                limits[node.digest] = 0  # a hash table holds only columns
         elif isinstance(node, Where | Select) and _is_native(node):
             input_limit = limits[node.digest]
         for source in node.inputs:
             limits[source.digest] = input_limit if consumer_counts[source.digest] == 1 else 0
     return limits
+
+
+def _has_late_keys(rows: Node) -> bool:
+    """Whether rows may have extra JSON keys, and schema inference has not read all of their files."""
+    tables = [node for node in walk(rows) if isinstance(node, Table)] if may_have_extra_keys(rows) else []
+    return any(options_of(table.paths).is_sampled for table in tables)
 
 
 def _is_native(node: Where | Select) -> bool:

@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from mrcore.engine.analytic.steps import SingleJoin
 from mrcore.engine.expr.expressions import ON_CELLS, Call, Col, Lit, columns_in
 from mrcore.engine.functions.known_columns import KnownColumns, WithoutColumns
-from mrcore.engine.functions.other_keys import KeysAsText
+from mrcore.engine.functions.other_keys import KeysAsText, MatchedKeys, RestoredKeys
 from mrcore.engine.operators.row_spec import TypesOf, columns_used
 from mrcore.formats.arrow.arrow_types import has_own_type, output_type
 from mrcore.formats.registry import COLUMNAR
@@ -62,7 +62,7 @@ _ROW_STEPS = nodes.Where | nodes.Select | nodes.Explode
 _STORES = nodes.Limit | nodes.Slice | nodes.RowIndex | nodes.Checkpoint | nodes.Cache
 """Nodes that store rows in column files without inspecting any value."""
 _CARRIERS = _STORES | nodes.Order | nodes.Best | nodes.Join | nodes.Over | nodes.Union | nodes.Write
-_PASSING_FUNCTIONS = KnownColumns | WithoutColumns | KeysAsText
+_PASSING_FUNCTIONS = KnownColumns | WithoutColumns | KeysAsText | MatchedKeys | RestoredKeys
 
 
 def use_cells(plan: Node) -> Node:
@@ -186,7 +186,8 @@ class _Rewriter:
             step = readers[0]
             used_names += [name for _, value in _expressions_of(step) for name in columns_in(value)]
             if isinstance(step, nodes.Select) and not step.keeps:
-                return [] if isinstance(step, nodes.SelectWithFields) else _inner_columns(table, used_names)
+                are_rows_whole = isinstance(step, nodes.SelectWithFields | nodes.SelectWithKeys)
+                return [] if are_rows_whole else _inner_columns(table, used_names)
             readers = self._readers[step]
         return []
 
@@ -398,7 +399,7 @@ def _restated(node: Node, inputs: Sequence[Node]) -> Node:
     if isinstance(node, nodes.Join):
         return replace(node, columns=None)
     if isinstance(node, nodes.Order | nodes.Best):
-        return replace(node, names=(), columns=())
+        return replace(node, names=(), columns=(), known=())
     if isinstance(node, _STORES | nodes.Collect) and node.columns:
         return replace(node, columns=_retyped(node.columns, node.input))
     return node
@@ -554,6 +555,8 @@ def _passing_function(node: nodes.Apply, rows: Node) -> Node:
     columns = _retyped(code.columns, rows)
     if columns == code.columns:
         return node.with_inputs((rows,))
+    if isinstance(code, MatchedKeys):
+        return replace(node, input=rows, code=MatchedKeys(columns, code.inner, code.ignored, code.refused))
     if not isinstance(code, WithoutColumns):
         return replace(node, input=rows, code=type(code)(columns))
     types = _types(rows)

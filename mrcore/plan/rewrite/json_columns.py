@@ -13,6 +13,7 @@ from mrcore.engine.column_names import BOUNDS, TIMES
 from mrcore.engine.expr.expressions import PARSES, Call, Col, Lit, fold
 from mrcore.engine.operators.row_spec import columns_used
 from mrcore.formats.row_form import JsonLines
+from mrcore.plan.json_keys import select_with_keys
 from mrcore.plan.nodes import (
     Best,
     Changes,
@@ -239,6 +240,6 @@ def _restored(rows: Node, original: Node, names: list[str]) -> Node:
         return (
             Select(rows, tuple([(name, _value(original, name, name)) for name in names]), keeps=True) if names else rows
         )
-    return Select(
+    return select_with_keys(
         rows, tuple([(name, _value(original, name, name) if name in names else Col(name)) for name in output_names])
     )

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.plan import nodes
+from mrcore.plan.json_keys import may_have_extra_keys, select_with_keys
 from mrcore.plan.nodes import Join, Node
 from mrcore.plan.ordering import has_unique_right_keys
 from mrcore.plan.properties import can_materialize, columns_of, has_all_columns, schema_of
@@ -98,8 +99,8 @@ def _without(rows: Node, names: Sequence[str]) -> Node:
     schema = schema_of(rows)
     assert schema is not None
     kept_columns = tuple([column for column in schema.columns if column.name not in names])
-    if has_all_columns(rows) and not schema.inner:
-        return nodes.Select(rows, tuple([(column.name, Col(column.name)) for column in kept_columns]))
+    if not schema.inner and (has_all_columns(rows) or may_have_extra_keys(rows)):
+        return select_with_keys(rows, tuple([(column.name, Col(column.name)) for column in kept_columns]))
     from mrcore.engine.functions.known_columns import WithoutColumns
 
     return nodes.Apply(rows, "map", WithoutColumns(kept_columns, schema.inner, tuple(names)))

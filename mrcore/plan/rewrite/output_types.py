@@ -29,7 +29,7 @@ from mrcore.formats.discovery.paths import messages_of
 from mrcore.formats.row_form import PLAIN_TYPES, Column, Columnar
 from mrcore.plan.nested_types import arrow_type_of, is_json_value
 from mrcore.plan.nodes import (
-    Select,
+    SelectRemaining,
     Table,
     Write,
 )
@@ -84,7 +84,7 @@ def with_output_types(end: Write, *, is_shared: bool = False) -> Write:
         return replace(end, columns=tuple(columns))
     names = [column.name for column in (*columns, *end.folders)]
     hidden = {name: column.name for name, column in stored.items()}
-    projection = Select(rows.node, tuple([(name, Col(hidden.get(name) or name)) for name in names]))
+    projection = SelectRemaining(rows.node, tuple([(name, Col(hidden.get(name) or name)) for name in names]))
     columns = [
         replace(stored[column.name], name=column.name) if column.name in stored else column for column in columns
     ]

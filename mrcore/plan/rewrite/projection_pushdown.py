@@ -20,6 +20,7 @@ from mrcore.engine.expr.expressions import Col, columns_in
 from mrcore.engine.operators.row_spec import RowAggregate, columns_used
 from mrcore.formats.row_form import Column
 from mrcore.plan import nodes, ordering
+from mrcore.plan.json_keys import may_have_extra_keys, select_with_keys
 from mrcore.plan.nodes import Node
 from mrcore.plan.properties import below_native_steps, columns_of, has_all_columns, schema_of
 from mrcore.plan.rewrite.row_columns import only_drops_other_keys
@@ -53,6 +54,7 @@ class ProjectionPushdown:
         has_two_sorts = sum(isinstance(node, nodes.Order) for node in self._below_samples) > 1
         self._unpruned = self._below_samples if has_two_sorts else set()
         self._wanted_whole = _nodes_wanted_whole(self._nodes)
+        self._with_keys = _nodes_with_kept_keys(self._nodes)
         self._without_effects = _nodes_without_effects(self._nodes)
         self._shows_stages = any(map(_shows_stages, self._nodes))
 
@@ -71,7 +73,8 @@ class ProjectionPushdown:
                 continue
             # The set is passed down without copying, so columns that only pass through a step cost nothing.
             names = required.pop(node)
-            if schema_of(node) is None:
+            # A join renames the extra keys that a column of the other side hides, so it needs all columns.
+            if schema_of(node) is None or (node in self._with_keys and _joins_columns(node)):
                 names = None
             if names is not None and self._is_stored_for_readers(node):
                 names = names or _any_column(node)
@@ -96,10 +99,13 @@ class ProjectionPushdown:
             # Native code can number rows only if they have no extra JSON keys.
             drops_other_keys = isinstance(step, nodes.RowIndex) or bool(getattr(step, "maintain_order", ""))
             for index, projection in enumerate(projections.get(node, ())):
-                inputs[index] = self._projected(inputs[index], projection, drops_other_keys=drops_other_keys)
+                keeps_keys = node in self._with_keys and step.inputs[index] in self._with_keys
+                inputs[index] = self._projected(
+                    inputs[index], projection, drops_other_keys=drops_other_keys, keeps_keys=keeps_keys
+                )
             is_removed = step is not node and isinstance(step, nodes.Select) and step.keeps and not step.columns
             rows = inputs[0] if is_removed else step.with_inputs(tuple(inputs))
-            rebuilt[node] = self._projected(rows, shared_projections.get(node))
+            rebuilt[node] = self._projected(rows, shared_projections.get(node), keeps_keys=node in self._with_keys)
         return rebuilt[self._nodes[-1]]
 
     def _projects_inputs(self, node: Node) -> bool:
@@ -208,20 +214,25 @@ class ProjectionPushdown:
             return not self._unpruned and draws_from_tables(node)
         return isinstance(node, nodes.Limit | nodes.Slice | nodes.SortedRows)
 
-    def _projected(self, rows: Node, projection: Projection, *, drops_other_keys: bool = False) -> Node:
+    def _projected(
+        self, rows: Node, projection: Projection, *, keeps_keys: bool, drops_other_keys: bool = False
+    ) -> Node:
         """Returns ``rows`` with the projection applied, unless it would change nothing.
 
         Args:
-            drops_other_keys: drop JSON keys outside the schema even if all columns are required.
+            keeps_keys: a later step needs the JSON keys outside the schema.
+            drops_other_keys: otherwise, drop those keys even if all columns are required.
         """
         if projection is None:
             return rows
         all_columns = column_names(rows)
         fields = set(projection).difference(all_columns)
         columns = [name for name in projection if name not in fields]
-        if columns == all_columns and (has_all_columns(rows) or not drops_other_keys):
+        if columns == all_columns and (has_all_columns(rows) or keeps_keys or not drops_other_keys):
             return rows
         projected = selected(rows, columns)
+        if keeps_keys:
+            return rows if fields else select_with_keys(rows, projected.columns)
         return nodes.SelectWithFields(rows, projected.columns) if fields else projected
 
 
@@ -242,12 +253,27 @@ def _nodes_wanted_whole(plan_nodes: Sequence[Node]) -> set[Node]:
         if isinstance(node, nodes.GroupBy) or _columns_consumed(node) is not None:
             continue
         is_function = isinstance(node, nodes.Apply | nodes.RowBatches) and not only_drops_other_keys(node)
-        if is_function or (node in whole_nodes and not _chooses_columns(node)):
+        if is_function or (node in whole_nodes and not chooses_columns(node)):
             whole_nodes.update(node.inputs)
     return whole_nodes
 
 
-def _chooses_columns(node: Node) -> bool:
+def _nodes_with_kept_keys(plan_nodes: Sequence[Node]) -> set[Node]:
+    """Returns the nodes whose extra JSON keys a later projection passes on."""
+    with_keys: set[Node] = set()
+    for node in reversed(plan_nodes):
+        if isinstance(node, nodes.SelectWithKeys) or node in with_keys:
+            inputs = node.inputs[:1] if isinstance(node, nodes.Join) and not _joins_columns(node) else node.inputs
+            with_keys.update(filter(may_have_extra_keys, inputs))
+    return with_keys
+
+
+def _joins_columns(node: Node) -> bool:
+    """Whether a node is a join that outputs columns of both sides."""
+    return isinstance(node, nodes.Join) and node.how not in ("semi", "anti")
+
+
+def chooses_columns(node: Node) -> bool:
     """Whether a node is a projection in which the user explicitly selects fewer columns than its input has."""
     if not isinstance(node, nodes.Select) or node.keeps or isinstance(node, nodes.SelectRemaining):
         return False

@@ -20,6 +20,7 @@ from mrcore.plan.nodes import (
     Over,
     RowIndex,
     Select,
+    SelectWithKeys,
     Slice,
     Where,
     rebuild,
@@ -55,9 +56,14 @@ def state_columns(plan: Node) -> Node:
         if isinstance(node, Order | Best) and not node.names:
             columns = columns_of(node.input) or ()
             with_names = msgspec.structs.replace(node, names=tuple([column.name for column in columns]))
-            return msgspec.structs.replace(with_names, columns=columns) if has_all_columns(node.input) else with_names
+            if has_all_columns(node.input):
+                return msgspec.structs.replace(with_names, columns=columns)
+            return msgspec.structs.replace(with_names, known=columns)
         if isinstance(node, _KEEPERS) and not node.columns and has_all_columns(node.input):
             return msgspec.structs.replace(node, columns=columns_of(node.input) or ())
+        if isinstance(node, SelectWithKeys):  # rules may have added temporary columns
+            names = [column.name for column in columns_of(node.input) or ()]
+            node = msgspec.structs.replace(node, known=tuple(dict.fromkeys([*node.known, *names])))
         return _typed_step(node)
 
     return rebuild(plan, change)

@@ -37,7 +37,7 @@ def plan_row_shuffle(node: Join | Order | Best, mixed: Collection[str]) -> Node:
         records = Union((Operate(node.right, join.right), Operate(node.left, join.left)))
         return Operate(Group(records), join)
     limit = min(node.limit, sys.maxsize) if isinstance(node, Best | FirstOfOrder) else None  # must fit a C integer
-    cells = cells_among(node.columns or columns_of(node.input) or ())
+    cells = cells_among(node.columns or columns_of(node.input) or node.known)
     if isinstance(node, Best):
         order = tuple([key_of(*column) for column in node.order])
         key = ShuffleKey("grouped", tuple(map(key_of, node.by)), node.names, node.columns, order, limit, cells)

@@ -161,9 +161,10 @@ def _has_passed_through_python(node: Node) -> bool:
     """Whether the rows have passed through a Python function, which may have modified them."""
     if isinstance(node, Apply):
         from mrcore.engine.functions.known_columns import KnownColumns
-        from mrcore.engine.functions.other_keys import KeysAsText
+        from mrcore.engine.functions.other_keys import KeysAsText, MatchedKeys, RestoredKeys
 
-        if not isinstance(node.code, KnownColumns | KeysAsText):  # these two only drop or pack extra JSON keys
+        # These only drop, pack or unpack extra JSON keys.
+        if not isinstance(node.code, KnownColumns | KeysAsText | MatchedKeys | RestoredKeys):
             return not getattr(node.code, "is_implied", False)
     return isinstance(node, SortBy) or (
         not isinstance(node, GroupBy) and any(map(_has_passed_through_python, node.inputs))

@@ -153,7 +153,8 @@ def join_input(stage: Stage, source: Source) -> JoinInput | None:
     is_native = can_materialize(shuffled_columns)
     if isinstance(read.form, JsonLines) and not read.form.is_closed and scanned(source).is_whole:
         is_native = False  # a row may have JSON keys that are not in the schema
-    return JoinInput(pairing.steps, columns, is_native and CARRIED_KEYS not in read.columns)
+    has_packed_keys = any(column.name == CARRIED_KEYS.name for column in read.columns)
+    return JoinInput(pairing.steps, columns, is_native and not has_packed_keys)
 
 
 def _steps_after(graph: StageGraph, index: int) -> tuple[RowStep, ...] | None:
