@@ -1274,13 +1274,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if columns or within is not None:
             return self._deduplicate(columns, within)
         if not approx and (all_columns := columns_of(self._plan)) is not None:
-            from mrcore.plan.json_keys import distinct_rows, may_have_extra_keys
+            from mrcore.plan.json_keys import comparing_keys, distinct_rows, may_have_extra_keys
 
             # This call also validates the columns.
             groups: Dataset[Any] = self.group_by(*[column.name for column in all_columns]).agg()
             # changes() must follow groups directly.
             may_have_unknown_keys = self._plan.is_bounded and may_have_extra_keys(self._plan)
-            return self._transform(distinct_rows, all_columns) if may_have_unknown_keys else groups
+            if may_have_unknown_keys:
+                return self._transform(distinct_rows, all_columns)
+            return groups._transform(comparing_keys)
         return self._transform(nodes.Distinct, bool(approx))
 
     @overload
@@ -1607,7 +1609,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> sales.select(label=label).take(2)
             [{'label': 'DE/2025'}, {'label': 'FR/2025'}]
         """
-        return self._rows()._select(columns, computed, keeps=False)
+        from mrcore.dataflow.expr.selection import flattened
+        from mrcore.dataflow.methods.key_selectors import before_select
+
+        arguments = list(flattened(columns))
+        return self._rows()._transform(before_select, arguments, computed)._select(arguments, computed, keeps=False)
 
     def with_columns(self, /, *columns: Any, **computed: Any) -> Dataset[dict[str, Any]]:
         """Adds or replaces columns. Arguments and errors are those of :meth:`select`.
@@ -1649,11 +1655,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> sales.drop("year").columns
             ['country', 'amount']
         """
-        from mrcore.dataflow.expr.selection import existing_names
+        from mrcore.dataflow.expr.selection import existing_names, flattened
+        from mrcore.dataflow.methods.key_selectors import before_drop
         from mrcore.dataflow.methods.row_methods import project_columns
 
-        rows = self._rows()
-        dropped = existing_names("drop", rows.plan, columns, strict=strict)
+        arguments = list(flattened(columns))
+        rows = self._rows()._transform(before_drop, arguments)
+        dropped = existing_names("drop", rows.plan, arguments, strict=strict)
         return project_columns("drop", rows, {name: name for name in rows.columns if name not in dropped})
 
     def cast(self, dtypes: Mapping[str, Any], *, strict: bool = False, narrow: bool = False) -> Dataset[dict[str, Any]]:
@@ -2978,10 +2986,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.plan.lost_sorts import ignoring_lost_sorts
 
         with ignoring_lost_sorts():
-            first_rows = self.head(2).to_dicts()
+            first_rows = self.head(2).rows()
         if len(first_rows) != 1 or len(first_rows[0]) != 1:
             raise UsageError("item() needs one row with one column: otherwise write collect()[0]['column']")
-        return next(iter(first_rows[0].values()))
+        return first_rows[0][0]
 
     def rows(self) -> list[tuple[Any, ...]]:
         """Runs the job and returns a tuple for each row.
@@ -2990,7 +2998,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> mr.read_csv("sales.csv").head(1).rows()
             [('DE', 2025, 40.0)]
         """
-        return [tuple(row.values()) for row in self.to_dicts()]
+        from mrcore.plan.json_keys import without_extra_keys
+
+        rows = self._rows()
+        if columns := columns_of(rows.plan):  # all tuples must have the same length
+            rows = rows._transform(without_extra_keys, columns)
+        return [tuple(row.values()) for row in rows.to_dicts()]
 
     def to_dicts(self, executor: Executor | None = None) -> list[dict[str, Any]]:
         """Runs the job and returns a dict for each row. Unlike :meth:`collect`, it also converts pairs and text.

@@ -6,7 +6,7 @@ from mrcore.engine.expr.expression_types import common, converted
 from mrcore.engine.expr.expressions import Col
 from mrcore.errors import wrong_column_type
 from mrcore.plan.coercion import fit_units
-from mrcore.plan.nodes import Select, Union
+from mrcore.plan.nodes import Select, SelectRemaining, Union
 from mrcore.plan.properties import columns_of, has_all_columns, producer_of
 from mrcore.plan.text_numbers import fit_branches
 
@@ -49,7 +49,7 @@ def _with_common_schema(
             column.name: converted(Col(column.name), types[column.name], common_types[column.name]) for column in first
         }
         if [*types] != [*projection] and has_all_columns(branch):  # reordering would drop any unknown columns
-            branch = Select(branch, tuple(projection.items()))
+            branch = SelectRemaining(branch, tuple(projection.items()))
         elif conversions := tuple(
             [(name, value) for name, value in projection.items() if types[name] != common_types[name]]
         ):

@@ -25,6 +25,7 @@ from mrcore.engine.expr.expressions import Call, Col, Lit, fold, show
 from mrcore.engine.operators.row_spec import TypesOf
 from mrcore.errors import UsageError, did_you_mean, missing_column, wrong_column_type
 from mrcore.plan.coercion import fit_expression
+from mrcore.plan.json_keys import KeyMarker
 from mrcore.plan.nodes import Apply, Items, Keyed
 from mrcore.plan.properties import columns_of, producer_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS
@@ -210,7 +211,7 @@ def _origin_of(rows: Node) -> Node:
     """
     from mrcore.engine.functions.implied_rows import PostingRows, TextRow
 
-    producer = producer_of(rows)
+    producer = producer_of(rows.input if isinstance(rows, KeyMarker) else rows)
     return (
         producer_of(producer.inputs[0])
         if isinstance(getattr(producer, "code", None), TextRow | PostingRows)

@@ -24,6 +24,7 @@ from mrcore.errors import UsageError, type_error
 from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.plan.clocks import has_event_time
+from mrcore.plan.json_keys import needing_keys
 from mrcore.plan.lists import field_paths, with_field_columns
 from mrcore.plan.nodes import GroupBy
 from mrcore.plan.properties import columns_of, schema_of
@@ -138,13 +139,16 @@ class Grouped(Generic[DatasetT]):
         """
         is_plain = not aggregates and are_plain_aggregates(self._plan, results) and not self._replaced
         if not is_plain:
-            from mrcore.dataflow.expr.selection import named_columns
+            from mrcore.dataflow.expr.selection import flattened, named_columns
+            from mrcore.dataflow.methods.key_selectors import key_patterns
 
+            aggregates = tuple(flattened(aggregates))
+            patterns = key_patterns(self._plan, aggregates)
             results = named_columns("agg", self._plan, aggregates, results, self._by)
         for name in results:
             if name in self._by:
                 raise UsageError(f"duplicate column name: {name!r} is a key column: rename the aggregate with alias()")
-        return self._grouped(self._plan, results) if is_plain else self._aggregate_expressions(results)
+        return self._grouped(self._plan, results) if is_plain else self._aggregate_expressions(results, patterns)
 
     def _restate(self, error: UsageError, call: Any, frame: Any) -> None:
         """Rewrites the message of a type error so that it quotes the expression as the user wrote it."""
@@ -152,7 +156,7 @@ class Grouped(Generic[DatasetT]):
 
         restate(error, call, frame, self._make(self._unkeyed[0]), self._by)
 
-    def _aggregate_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+    def _aggregate_expressions(self, results: dict[str, Any], patterns: list[str]) -> Dataset[dict[str, Any]]:
         """Plans ``agg()`` for general expressions, as opposed to plain aggregate objects such as ``mr.sum("v")``."""
         from mrcore.dataflow.methods.aggregation import aggregate, preserve_shadowed_columns, with_lists
 
@@ -160,7 +164,7 @@ class Grouped(Generic[DatasetT]):
             return self._grouped(rows.plan, objects)
 
         def planned(keyed: Dataset[Any] | None, expressions: dict[str, Any]) -> Dataset[Any]:
-            rows = self._make(self._plan) if keyed is None else keyed
+            rows = self._make(needing_keys(self._plan if keyed is None else keyed.plan, patterns))
             return aggregate(rows, self._by, expressions, group, is_whole=is_whole)
 
         is_whole = type(self) in (Grouped, OrderedGroups)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from mrcore.base.notes import rewritten_notes
@@ -11,7 +12,7 @@ from mrcore.dataflow.expr.selection import column_names, existing_names, express
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
-from mrcore.plan.json_keys import may_have_extra_keys
+from mrcore.plan.json_keys import ALL_KEYS, comparing_keys, may_have_extra_keys, needing_keys
 from mrcore.plan.partition_wise import partition_wise
 from mrcore.plan.properties import columns_of, has_all_columns, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, unused_name
@@ -70,7 +71,7 @@ def new_name(rows: Rows, name: str, *reserved: str) -> str:
 
 
 def project_columns(method: str, rows: Rows, names: Mapping[str, str]) -> Rows:
-    """Selects and renames columns; ``names`` maps new names to old ones. Unknown JSON keys are dropped with a note."""
+    """Selects and renames columns; ``names`` maps new names to old ones. Extra JSON keys are passed on."""
     from mrcore.plan.json_keys import without_extra_keys
 
     if not names:
@@ -101,7 +102,10 @@ def renamed(rows: Rows, mapping: Mapping[str, str] | Callable[[str], str], *, st
         if not isinstance(new, str) or new in old_by_new:
             raise UsageError(f"cannot rename {old!r} to {new!r}: the new name must be a str, and must be unique")
         old_by_new[new] = old
-    return project_columns("rename", rows, old_by_new)
+    late_names = (
+        ALL_KEYS if callable(mapping) else [rf"^{re.escape(str(old))}\Z" for old in mapping if old not in names]
+    )
+    return project_columns("rename", type(rows)(needing_keys(rows.plan, late_names, only_whole=True)), old_by_new)
 
 
 def sorted_rows(rows: Rows, keys: Sequence[Any], descending: Any, nulls_last: Any) -> Rows:
@@ -168,7 +172,9 @@ def unique_rows(rows: Rows, subset: Any, keep: str, *, maintain_order: bool) -> 
     names = column_names("unique", rows.plan)
     if subset is None and keep != "none" and not maintain_order and _are_scalars(rows):
         return rows.distinct()
-    if subset is None and may_have_extra_keys(rows.plan):  # prints a note about JSON keys that are not compared
+    if subset is None and keep == "none":
+        rows = type(rows)(needing_keys(rows.plan))
+    if subset is None and may_have_extra_keys(rows.plan):
         rows = with_known_columns("unique", rows)
     keys = names if subset is None else existing_names("unique", rows.plan, [subset])
     if not keys:
@@ -180,11 +186,11 @@ def unique_rows(rows: Rows, subset: Any, keep: str, *, maintain_order: bool) -> 
             column(name).last() if keep == "last" else column(name).first() for name in names if name not in keys
         ]
         return restore_columns(rows.group_by(*keys).agg(aggregates), names)
-    purpose = ("unique", tuple(keys), keep, maintain_order)
-    return per_partition(rows, keys, purpose, lambda part: _one_per_key(part, keys, keep, maintain_order))
+    options = (keep, maintain_order, subset is None)
+    return per_partition(rows, keys, ("unique", tuple(keys), *options), lambda part: _one_per_key(part, keys, *options))
 
 
-def _one_per_key(rows: Rows, keys: Sequence[str], keep: str, maintain_order: bool) -> Rows:
+def _one_per_key(rows: Rows, keys: Sequence[str], keep: str, maintain_order: bool, is_whole_row: bool) -> Rows:
     """Keeps the first or the last row of each key, or with ``keep="none"`` the rows whose key occurs once."""
     names = column_names("unique", rows.plan)
     order = keys[0]  # all rows of a group tie on this column, so the first row wins
@@ -196,7 +202,8 @@ def _one_per_key(rows: Rows, keys: Sequence[str], keep: str, maintain_order: boo
         unique_keys = groups.len(count).where(column(count) == 1)
         result = _with_keys_in(rows, unique_keys, keys)
     else:
-        result = type(rows)(nodes.Best(rows.plan, tuple(keys), ((order, keep == "last"),), 1))
+        best = nodes.Best(rows.plan, tuple(keys), ((order, keep == "last"),), 1)
+        result = type(rows)(comparing_keys(best) if is_whole_row else best)
     return restore_columns(by_position(result, order) if maintain_order else result, names)
 
 
@@ -237,7 +244,8 @@ def full_join_with_both_keys(
 
 
 def cross_join(left: Rows, right: Rows, suffix: str, maintain_order: str) -> Rows:
-    """Returns the Cartesian product of two datasets. Like ``drop()``, it omits JSON keys outside the schema."""
+    """Returns the Cartesian product of two datasets. It handles only columns, and no extra JSON keys."""
+    left, right = [type(rows)(needing_keys(rows.plan, only_whole=True)) for rows in (left, right)]
     left, right = [rows if has_all_columns(rows.plan) else with_known_columns("join", rows) for rows in (left, right)]
     pairs = nodes.Join(left.plan, right.plan, (), (), "cross", suffix, maintain_order=maintain_order)
     return with_known_columns("join", type(left)(pairs))

@@ -181,10 +181,10 @@ class WindowGroups(Grouped[Any]):
         self._when = when
         self._name = name
 
-    def _aggregate_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+    def _aggregate_expressions(self, results: dict[str, Any], patterns: list[str]) -> Dataset[dict[str, Any]]:
         """Plans ``agg()`` for general expressions, after checking that no result is named like a window bound."""
         _check_names(results)
-        return super()._aggregate_expressions(results)
+        return super()._aggregate_expressions(results, patterns)
 
     def _group_node(self, plan: Node, results: dict[str, Any]) -> GroupBy:
         """Builds the ``GroupBy`` node that yields a row per window and group; see :class:`Windowed`."""
