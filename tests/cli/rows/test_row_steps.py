@@ -129,9 +129,9 @@ def test_row_steps_accept_nested_fields_and_unusual_column_names(shell):
     assert shell.run("convert", "--unique", "n.jsonl").failed(2, "or name a field of it, such as user.name")
 
 
-def test_unique_reports_keys_that_it_does_not_compare(shell):
+def test_unique_compares_late_keys(shell):
     shell.write("late.jsonl", (b'{"a":"%s"}\n' % (b"x" * 1000)) * 1100 + b'{"a":"y","z":1}\n{"a":"y","z":2}\n')
-    assert b"a JSON key was dropped" in shell.run("convert", "--unique", "late.jsonl").err
+    assert shell.run("convert", "--unique", "late.jsonl").out.endswith(b"x,\ny,1\ny,2\n")
 
 
 @pytest.mark.parametrize(
