@@ -15,6 +15,7 @@ from mrcore.plan.lists import field_names, is_ambiguous
 from mrcore.plan.nodes import Table
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS
+from mrcore.plan.text_numbers import as_numeric_text
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -76,7 +77,9 @@ def unpivoted(rows: Rows, on: Any, index: Any, names: tuple[str, str]) -> Rows:
     rows = type(rows)(needing_keys(rows.plan, ALL_KEYS if on is None else key_patterns(rows.plan, [on])))
     types = {rows.schema[name] for name in value_columns}
     values = [column(name) for name in value_columns]
-    if len(types) > 1:
+    if len(types) > 1 and (texts := as_numeric_text(rows.plan, value_columns)) is not None:
+        values = [Expr(text) for text in texts]
+    elif len(types) > 1:
         common_type = float if all(kind.startswith(NUMBERS) for kind in sorted(types)) else str
         values = [value.cast(common_type) for value in values]
     first, *more = [
