@@ -328,10 +328,10 @@ def with_code_of(cause: BaseException, error: X) -> X:
 
 def code_of(error: BaseException) -> tuple[str, tuple[str, ...]]:
     """Returns the :class:`ErrorCode` and the columns of an error, or else of its nearest cause that has a code."""
-    seen: set[int] = set()  # a user's exception may be its own cause
+    seen: list[BaseException] = []  # a user's exception may be its own cause
     current: BaseException | None = error
-    while current is not None and id(current) not in seen:
-        seen.add(id(current))
+    while current is not None and not any(current is earlier for earlier in seen):
+        seen.append(current)
         # The descriptors are used because a user's exception may override any attribute.
         fields = BaseException.__dict__["__dict__"].__get__(current)
         if type(code := fields.get("_code")) is str and code and "_columns" in fields:

@@ -53,17 +53,17 @@ typedef enum {
     MR_HOUR = 34,
     MR_MINUTE = 35,
     MR_SECOND = 36,
-    MR_TO_TIME = 37,     /* converts a date, timestamp or text to a date or timestamp; invalid text gives null */
-    MR_SECONDS = 38,     /* the timestamp difference a - b in seconds, as a float */
-    MR_KEEP = 39,        /* selects the rows where a is true; TAKE must follow for each column that is used later */
-    MR_TAKE = 40,        /* compacts a column to the selected rows, in the column's own buffers */
-    MR_NUMBER = 41,      /* the 0-based index of each row in the batch */
-    MR_IS_IN = 42,       /* whether a is in the set b */
-    MR_REPEAT = 43,      /* fills all rows with a constant, the only value of the set a */
-    MR_PARSE = 44,       /* parses text or JSON as an int or float; text that satisfies mr_is_missing() gives null */
-    MR_CALL = 45,        /* calls mr_step.function */
+    MR_TO_TIME = 37,      /* converts a date, timestamp or text to a date or timestamp; invalid text gives null */
+    MR_SECONDS = 38,      /* the timestamp difference a - b in seconds, as a float */
+    MR_KEEP = 39,         /* selects the rows where a is true; TAKE must follow for each column that is used later */
+    MR_TAKE = 40,         /* compacts a column to the selected rows, in the column's own buffers */
+    MR_NUMBER = 41,       /* the 0-based index of each row in the batch */
+    MR_IS_IN = 42,        /* whether a is in the set b */
+    MR_REPEAT = 43,       /* fills all rows with a constant, the only value of the set a */
+    MR_PARSE = 44,        /* parses text or JSON as an int or float; text that satisfies mr_is_missing() gives null */
+    MR_CALL = 45,         /* calls mr_step.function */
     MR_PARSE_STRICT = 46, /* like PARSE, but rejects leading zeros */
-    MR_CLAMPED_TIME = 47 /* parses text with mr_time_parse_clamped(); b is "DMY", "MDY", "YMD" or empty */
+    MR_CLAMPED_TIME = 47  /* parses text with mr_time_parse_clamped(); b is "DMY", "MDY", "YMD" or empty */
 } mr_operation;
 
 /* An operation implemented outside the interpreter. `state` holds its options; the other arguments are as for

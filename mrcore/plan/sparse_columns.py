@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Node, Table
 
 SEARCH_BYTES = 256 << 20  # the read-ahead limit over all files; one process reads this much in about a second
+_BYTES_AFTER_FIRST_NUMBER = 1 << 20  # a sample as for other columns, which may show fractions, codes or versions
 
 
 def with_later_values(sources: Sequence[tuple[Table | None, Column]]) -> list[Column]:
@@ -84,8 +85,8 @@ def _inferred_so_far(table: Node) -> dict[str, Column | None]:
 def _infer(table: Table, names: Sequence[str], *, reads_all: bool = False) -> dict[str, Column]:
     """Reads beyond the sample and returns the named columns as inferred from those rows.
 
-    Reading stops after ``SEARCH_BYTES``, or once every column has had a value. With ``reads_all``, it stops early only
-    once every column has had a non-numeric value.
+    Reading stops after ``SEARCH_BYTES``, or soon after every column has had a value. With ``reads_all``, it stops early
+    only once every column has had a non-numeric value.
     """
     if not _can_read_ahead(table):
         return {}
@@ -111,8 +112,10 @@ def _infer(table: Table, names: Sequence[str], *, reads_all: bool = False) -> di
             for piece in row_pieces(source, form, header) if header.names else ():
                 sample.read(piece or b"", header, 0, is_whole=True)
                 bytes_left -= len(piece or b"")
-                if all(sample.texts_of(name) or (sample.has_numbers(name) and not reads_all) for name in names):
+                if all(map(sample.texts_of, names)):
                     bytes_left = 0
+                elif not reads_all and all(sample.texts_of(name) or sample.has_numbers(name) for name in names):
+                    bytes_left = min(bytes_left, _BYTES_AFTER_FIRST_NUMBER)
                 if bytes_left <= 0:
                     break
     return {column.name: _as_text(column, form) for column in sample.columns()}

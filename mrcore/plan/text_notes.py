@@ -7,7 +7,7 @@ import shlex
 
 from mrcore.errors import UsageError
 from mrcore.formats.discovery.paths import options_of
-from mrcore.formats.row_form import JsonLines
+from mrcore.formats.row_form import NUMBERS, JsonLines
 from mrcore.formats.schemas.time_formats import type_option
 from mrcore.plan.logical_types import literal_in
 from mrcore.plan.nodes import first_source
@@ -16,6 +16,7 @@ from mrcore.plan.schemas import NO_COLUMNS
 from mrcore.plan.text_numbers import check_order, name_of, note_once, numbers_of, why_text_in
 from mrcore.plan.text_samples import (
     first_text,
+    first_texts_of_files,
     offset_of,
     sample_of,
     sources_of,
@@ -67,7 +68,7 @@ def note_text_order(rows: Node, value: Value) -> None:
             f"column {name!r} has numbers, but is compared as text because it is the result of an earlier step: "
             "add cast(float)",
         )
-    elif not sources and first_column is not None and first_column.numbers and first_column.markers:
+    elif not sources_of(value) and first_column is not None and first_column.numbers and first_column.markers:
         marker = first_column.markers[0]
         note_once(
             rows,
@@ -104,14 +105,17 @@ def note_key_spellings(rows: Node, keys: Sequence[Value]) -> None:
     kind = _kind_of_unlike_numbers(rows, keys) or _kind_of_unlike_times(rows, keys)
     if not kind:
         return
-    examples = " and ".join([repr(text) for text in dict.fromkeys(map(first_text, keys)) if text])
     names = dict.fromkeys([left[0][1].name, right[0][1].name])
     options = " and ".join([type_option(name, kind, "") for name in names])
+    if kind in NUMBERS:
+        problem = "numbers in two spellings, such as 1.0 and 1,"
+        options += ", and --null for markers such as NA"
+    else:
+        problem = f"times in two spellings, such as {first_text(keys[0])!r} and {first_text(keys[1])!r},"
     note_once(
         rows,
-        f"keys of {' and '.join(map(repr, names))} are joined by their text{examples and f', such as {examples}'}, so "
-        f"equal {'numbers' if kind in ('int', 'float') else 'times'} in two spellings do not match: read both inputs "
-        f"with {options}{', and --null for markers such as NA' if kind in ('int', 'float') else ''}",
+        f"keys of {' and '.join(map(repr, names))} are joined by their text, so equal {problem} do not match: read "
+        f"both inputs with {options}",
     )
 
 
@@ -121,9 +125,19 @@ def _kind_of_unlike_numbers(rows: Node, keys: Sequence[Value]) -> str:
     if left is None or right is None:  # numbers with leading zeros are plain text
         has_zeros = any(re.fullmatch(r"0\d+", marker) for key in keys for marker in sources_of(key)[0][1].markers)
         return numbers.type if has_zeros and (numbers := left or right) else ""
-    kind = "int" if left.type == right.type == "int" else "float"
-    are_alike = (left.type, left.separators, left.output_type) == (right.type, right.separators, right.output_type)
-    return "" if are_alike and left.output_type != "float" else kind
+    are_codes = [numbers.output_type == "string" for numbers in (left, right)]
+    paddings = [_padding_of(key, numbers.type) for key, numbers in zip(keys, (left, right), strict=True)]
+    if left.separators == right.separators and are_codes[0] == are_codes[1] and paddings[0] == paddings[1]:
+        return ""
+    return "int" if left.type == right.type == "int" else "float"
+
+
+def _padding_of(numbers: Value, kind: str) -> set[int]:
+    """Returns the decimal places of the first numbers that end in a needless zero, such as 1.0 and 2.50."""
+    if kind == "int":
+        return set()
+    texts = list(first_texts_of_files(*sources_of(numbers)[0])) or ["1.0"]  # late numbers may be padded
+    return {len(match[1]) for text in texts if (match := re.search(r"[.,](\d*0)$", text))}
 
 
 def _kind_of_unlike_times(rows: Node, keys: Sequence[Value]) -> str:

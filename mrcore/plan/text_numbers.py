@@ -452,7 +452,9 @@ def _numbers_of_all(rows: Node, values: Sequence[Value]) -> list[NumericText]:
 def _numeric_branches(rows: Node, arguments: Sequence[Value]) -> list[int]:
     """Returns the indexes of the branches of a ``when`` if they are files' columns that lose nothing as numbers."""
     numbers = _numbers_of_all(rows, arguments[1:])
-    are_numbers = numbers and all(text.output_type in NUMBERS and not text.is_derived for text in numbers)
+    columns = [_column_of(rows, value) for value in arguments[1:] if value.type != "null"]
+    are_read = all(column is not None and _may_be_numbers(column) for column in columns)
+    are_numbers = are_read and numbers and all(text.output_type in NUMBERS and not text.is_derived for text in numbers)
     return [1, 2] if are_numbers else []
 
 

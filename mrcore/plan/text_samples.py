@@ -7,12 +7,14 @@ Files are sampled when a step first needs this for a column, so other jobs read 
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
 import re
 
 from mrcore.errors import InputError, StoreUnavailableError, suppress_unless_outage
 from mrcore.formats.discovery.growing import without_incomplete_lines
 from mrcore.formats.discovery.inputs import find_inputs, sampled
+from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.row_form import Columnar, Csv, JsonLines
 from mrcore.formats.schemas.time_formats import ORDERS, TimeSample, type_option
 from mrcore.kernels.formats.csv import is_missing
@@ -66,12 +68,14 @@ class ColumnSample(TimeSample):
     """A sample of one or more text columns, analyzed for times.
 
     Attributes:
+        has_ends: some value is an end of time, such as ``infinity``.
         told: the notes already printed about this sample.
         spellings: see :func:`spellings_in`; None until a step asks for them.
     """
 
     def __init__(self, origins: Sequence[tuple[Table, Column]] = ()) -> None:
         super().__init__()
+        self.has_ends = False
         self.told: list[str] = []
         self.spellings: set[str] | None = None
         self._name = origins[0][1].name if origins else ""
@@ -114,7 +118,10 @@ class ColumnSample(TimeSample):
         self._has_rows = True
         prefix_length = len("25/12/2025") if self.is_enough else None
         distinct_texts = {text[:prefix_length]: text for text in texts}.values()
-        if values := [*_telling_values(self._table, distinct_texts)]:
+        values = [*filter(_is_value, map(str.strip, distinct_texts))]
+        ends = {*filter(functools.partial(_is_end_of_time, self._table), values)}
+        self.has_ends |= bool(ends)
+        if values := [text for text in values if text not in ends]:
             self._count += len(texts)
             self.add(values)
 
@@ -159,6 +166,16 @@ def spellings_in(value: Value) -> set[str]:
                     masked.update(spelling_of("\n".join(texts)).split("\n") if texts else ())
         sample.spellings = {spelling if _is_value(spelling) else "" for spelling in masked}
     return sample.spellings
+
+
+def are_all_spellings_known(value: Value) -> bool:
+    """Whether :func:`spellings_in` has seen all values: those of partition columns, or of a few small text files."""
+    tables = [table for table, column in sources_of(value) if not column.in_path]
+    for table in tables:
+        options = options_of(table.paths)
+        if not isinstance(table.form, Csv | JsonLines) or options.is_sampled or options.infers_all:
+            return False
+    return sum(len(_files_of(table)) for table in tables) <= SPELLING_FILES_MAX
 
 
 def spelling_of(text: str) -> str:
@@ -299,16 +316,16 @@ def _first_texts(table: Node) -> dict[str, str]:
     return {}
 
 
-def _telling_values(table: Table | None, texts: Iterable[str]) -> Iterator[str]:
-    """Yields the values that show whether a column holds times: neither missing values, nor the ends of time.
+def _telling_values(table: Table, texts: Iterable[str]) -> Iterator[str]:
+    """Yields the values that show whether a column holds times: neither missing values, nor the ends of time."""
+    return (text for text in map(str.strip, texts) if _is_value(text) and not _is_end_of_time(table, text))
 
-    A stream does not parse the ends of time, so there they count as text.
-    """
-    is_stream = table is not None and (table.cut or not table.is_bounded)
-    for text in filter(_is_value, map(str.strip, texts)):
-        may_be_end = text[-1] in "yY" or text.startswith(("9999", "0001"))
-        if is_stream or not (may_be_end and re.fullmatch(_END_OF_TIME, text)):
-            yield text
+
+def _is_end_of_time(table: Table | None, text: str) -> bool:
+    """Whether a value is ``infinity`` or the like. A stream does not parse such values, so there they count as text."""
+    if not text.endswith(("y", "Y")) and not text.startswith(("9999", "0001")):
+        return False
+    return table is not None and table.is_bounded and not table.cut and re.fullmatch(_END_OF_TIME, text) is not None
 
 
 def _is_value(text: str) -> bool:

@@ -36,6 +36,7 @@ from mrcore.plan.schemas import NO_COLUMNS
 from mrcore.plan.text_numbers import NULL, column_value, name_of, with_sort_key
 from mrcore.plan.text_samples import (
     ColumnSample,
+    are_all_spellings_known,
     are_uniform,
     first_text,
     first_text_in,
@@ -154,8 +155,7 @@ def sort_key(rows: Node, value: Value) -> Value | None:
         return as_time(rows, value)
     # Normalize all times to one spelling, and let other values sort among them as text.
     if not sample.has_clock and are_uniform(spellings_in(value) - {""}):
-        is_known = _may_be_codes(sample) or all(column.in_path for _, column in sources_of(value))
-        return None if is_known else apply("time_sort_text", value)
+        return None if _may_be_codes(sample) or are_all_spellings_known(value) else apply("time_sort_text", value)
     # Parsing drops nanoseconds, so in that case append the original text.
     has_nanoseconds = any(re.search(_NANOSECONDS, spelling) for spelling in sorted(spellings_in(value)))
     key = sortable_times(rows, value) if has_nanoseconds else None
@@ -182,7 +182,10 @@ def sortable_times(rows: Node, value: Value, *, in_any_spelling: bool = False) -
         in_any_spelling: also accept times that are not in ISO 8601, if their day/month order is known.
     """
     sample = times_of(rows, value) if rows.is_bounded else None
-    if sample is None or not (sample.is_iso or (in_any_spelling and _knows_date_order(sample, name_of(value)))):
+    if sample is None:
+        return None
+    keeps_text = in_any_spelling or (sample.has_ends and not sample.others)  # no date stands for infinity
+    if not sample.is_iso and not (keeps_text and _knows_date_order(sample, name_of(value))):
         return None
     if any(table.cut for table, _ in sources_of(value)):  # a view merges these extremes with those of its stream
         return None
@@ -458,7 +461,7 @@ def _note_offsets(value: Value, sample: ColumnSample) -> None:
     name = name_of(value)
     remedy = f"col({name!r}).timestamp().dt.convert_time_zone(ZONE).dt.date()"
     if sample.is_iso:
-        remedy = f"the text, with {sample.option('string')}"
+        remedy = f"the text with a string, after {sample.option('string')}"
     _note_once(
         sample,
         f"column {name!r} has times with an offset{f', such as {sample.first!r}' if is_local else ''}, but is compared "

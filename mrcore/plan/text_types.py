@@ -96,7 +96,8 @@ def of_call(operation: str, arguments: Sequence[Value]) -> TextType | None:
     if operation in ("choose", "math.least", "math.greatest", "math.clip"):
         choices = [argument.logical.text for argument in arguments[operation == "choose" :]]
         texts = [text for text in choices if text is not None]
-        return _merged(texts) if len(texts) == len(choices) else None
+        are_numbers = any(argument.type in NUMBERS for argument in arguments)
+        return _merged(texts) if len(texts) == len(choices) or (texts and are_numbers) else None
     if operation == "number_text":
         kind = arguments[0].type
         return TextType(((None, Column("", "string", numbers=kind, output_type=kind)),), is_derived=True)
@@ -104,7 +105,8 @@ def of_call(operation: str, arguments: Sequence[Value]) -> TextType | None:
         return derived(arguments[1].logical.text)
     if first is None:
         return None
-    if operation in PARSES or (operation == "split_part" and arguments[1].expression == Lit(SORT_KEY_END)):
+    option = arguments[1].expression if len(arguments) > 1 else None
+    if operation in PARSES or (operation, option) in (("multiply", Lit(1)), ("split_part", Lit(SORT_KEY_END))):
         return derived(first)
     if operation == "list.with_nulls":  # it puts nulls back in place of the empty strings that stood in for them
         return replace(first, literals=first.literals - {_EMPTY})

@@ -331,6 +331,8 @@ def can_be_reused(name):
     words, _ = (COMMANDS | cases.INTERRUPTED_RULES)[name]
     if "tokenizer.json" in words:  # a digest covers its absolute path
         return False
+    if name == "times-filter":  # 0.12.0 took infinity for null
+        return False
     if name == "enum":  # the attributes of an enum class differ between patch releases of Python
         return False
     if name == "counts-in-global":  # its class has a teardown, whose counts 0.12.0 could repeat

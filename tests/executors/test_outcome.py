@@ -123,7 +123,7 @@ def test_records_marked_to_skip_are_skipped(folder):
 
 def test_a_missing_file_is_classified_as_bad_input(folder):
     outcome = run(folder, start_of(folder, map_spec(folder, b"missing")))
-    assert (outcome.failure, outcome.error) == (FailureClass.BAD_INPUT, "InputError")
+    assert (outcome.failure, outcome.error) == (FailureClass.BAD_INPUT, "InputError:unreadable")
     assert outcome.text.endswith("missing: no such file or directory")
     assert os.listdir(os.path.join(folder, b"out")) == []
 

@@ -295,7 +295,7 @@ def test_convert_writes_a_late_key(tmp_path, options, form):
     text = "".join([json.dumps(row)[:-1] + " " * 1000 + "}\n" for row in rows])
     (tmp_path / "a.jsonl").write_text(text)
     source = ["--format", "jsonl", "-"] if form == "jsonl" else ["a.jsonl"]  # a pipe cannot be read again
-    command = [sys.executable, "-m", "mrcore", "convert", *options.split(), "-o", f"out.{form}", *source]
+    command = [sys.executable, "-P", "-m", "mrcore", "convert", *options.split(), "-o", f"out.{form}", *source]
     done = subprocess.run(command, input=text, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert done.returncode == 0 and "key was dropped" not in done.stderr, done.stderr
     assert values_in(tmp_path / f"out.{form}", form) == sorted(

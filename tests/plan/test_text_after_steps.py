@@ -58,7 +58,7 @@ def test_the_ends_of_time_fit_any_day_order_and_both_evaluators(read):
         datetime.date.min,
         None,
     ]
-    assert column(read(["25/12/2025", "infinity"]).select(v.max())) == [datetime.date.max]
+    assert column(read(["25/12/2025", "infinity"]).select(v.max())) == ["infinity"]
 
 
 def test_other_words_among_times_and_explicit_conversions_stay_null(read):
@@ -121,6 +121,38 @@ def test_lists_are_ordered_by_their_times_and_keep_their_text(read):
     ]
 
 
+@pytest.fixture
+def late(tmp_path):
+    """Returns a function that reads a column v whose values begin after the sample."""
+
+    def read(values):
+        padding = f"-1,{'x' * 1000},\n" * (SAMPLE_BYTES // 900)
+        (tmp_path / "late.csv").write_text("i,g,v\n" + padding + "".join(f"{n},b,{x}\n" for n, x in enumerate(values)))
+        return mr.read_csv(tmp_path / "late.csv").filter(mr.col("i") >= 0)
+
+    return read
+
+
+def test_the_maximum_of_late_words_is_text(late):
+    assert column(late(["beta", "gamma", "alpha"]).group_by("g").agg(v.max()).filter(v == "gamma")) == ["gamma"]
+
+
+def test_late_versions_keep_their_text_and_late_numbers_do_in_first(late):
+    assert late(["3.9", "3.10", "3.1"]).select(v.forward_fill()).to_arrow()["v"].to_pylist() == ["3.9", "3.10", "3.1"]
+    assert column(late(["100", "9"]).group_by("i").agg(v.first()).sort("v")) == ["9", "100"]
+
+
+def test_a_note_says_that_a_batch_function_has_made_numbers_plain_text(read, capsys):
+    read(["100", "NA", "9"]).map_batches(lambda batch: batch).select(v.max())
+    assert "is compared as text" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("numbers", [v.shift(1), v.forward_fill(), mr.coalesce(v, mr.col("i")), v.first()])
+def test_an_error_about_the_numbers_of_any_step_names_the_option_that_keeps_the_text(read, numbers):
+    with pytest.raises(mr.UsageError, match="types="):
+        read(["517", "NA"]).select(v=numbers).select(v.str.zfill(4))
+
+
 # ---- text after when() and coalesce()
 
 
@@ -179,7 +211,7 @@ def test_keys_in_two_spellings_get_a_note_whose_advice_works(read, capsys, left,
     assert matches(types={"v": kind}, nulls=["NA"]) == 1
 
 
-@pytest.mark.parametrize("keys", [["1", "NA"], ["007", "12"], ["2026-01-31"], ["1 March 2026"], ["a"]])
+@pytest.mark.parametrize("keys", [["1", "NA"], ["1.5", "NA"], ["007", "12"], ["2026-01-31"], ["1 March 2026"], ["a"]])
 def test_keys_in_one_spelling_get_no_note(read, capsys, keys):
     read(keys).join(read(keys, "b.csv"), on="v")
     assert "spellings" not in capsys.readouterr().err

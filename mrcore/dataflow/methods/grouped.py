@@ -20,7 +20,7 @@ from mrcore.engine.aggregates import Count, Min
 from mrcore.engine.aggregates.registry import AGGREGATES, identify
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.operators.row_spec import RowAggregate
-from mrcore.errors import UsageError, type_error
+from mrcore.errors import UsageError, type_error, wrong_column_type
 from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.plan.clocks import has_event_time
@@ -520,9 +520,10 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
                 )
             check_column(column, types, is_counted=is_passed_through, is_key=is_key)
             if types is not None and types[column] == UNSEEN and not is_key:
-                raise UsageError(
+                raise wrong_column_type(
                     f"cannot infer a type, because there is no value of {column!r} in the first MiB: declare its "
-                    f"type {_as_floats(column)}"
+                    f"type {_as_floats(column)}",
+                    column,
                 )
             if types is not None and row_aggregate.definition.takes == "numbers" and types[column] not in _NUMERIC:
                 remedy = why_text_in(plan, column_value(plan, column)) or "convert it with cast(float)"

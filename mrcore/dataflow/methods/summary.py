@@ -66,6 +66,7 @@ def described_columns(rows: Dataset[Any]) -> list[Column]:
     """
     columns = columns_of(rows.plan) or ()
     numbers = numbers_in(rows.plan, {field.name: column_value(rows.plan, field.name) for field in columns})
+    numbers = {name: text for name, text in numbers.items() if not text.keeps_text}
     return [numbers[field.name].describe(field) if field.name in numbers else field for field in columns]
 
 

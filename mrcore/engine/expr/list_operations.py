@@ -286,7 +286,7 @@ def _sort_parsed(
 
     pairs = [(None if text is None else parse(text), text) for text in elements(values, kind)]
     ordered = sorted(
-        [pair for pair in pairs if pair[0] is not None], key=lambda pair: _key(pair[0]), reverse=descending
+        [pair for pair in pairs if pair[0] is not None], key=lambda pair: (_key(pair[0]), pair[1]), reverse=descending
     )
     texts = [text for _, text in ordered]
     missing = [text if keeps_missing else None for key, text in pairs if key is None]

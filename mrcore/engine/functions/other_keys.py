@@ -118,13 +118,13 @@ class LateFields(RowMaker):
     def __init__(self, columns: tuple[Column, ...], objects: tuple[tuple[str, tuple[str, ...]], ...]) -> None:
         self.columns = columns
         self.objects = objects
-        self._known = [(name, frozenset(fields)) for name, fields in objects]
+        self._known_fields = [(name, frozenset(fields)) for name, fields in objects]
 
     def __repr__(self) -> str:
         return "other fields as keys"
 
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
-        for name, known in self._known:
+        for name, known in self._known_fields:
             if isinstance(fields := row[name], dict) and not known.issuperset(fields):
                 row = _add_keys(dict(row), fields, known)
         return row

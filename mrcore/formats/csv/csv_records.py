@@ -26,6 +26,7 @@ _ROWS = 30  # the number of rows used to classify a column
 # The share of values that makes a column one of numbers or times. The rest allows for footnotes and totals.
 _NUMERIC_SHARE_MIN = 0.7
 _PREAMBLE_LINES_MAX = 20  # a longer block of key-value lines counts as a table
+_RANKING_SHARE_MIN = 1 / 500  # rows that are smaller than the first by more have names above them, such as 201901
 _INT = r"-?\d{1,19}"
 _PLAIN_NUMBER = r"[-+]?(?:\d+(?:\.\d*|,\d\d?)?|\.\d+)(?:[eE][-+]?\d+)?"  # excludes the ambiguous 1,234
 _ESCAPED = r'\\"[^,;|\t\r\n]'  # a backslash and a quote that do not end a field
@@ -270,6 +271,7 @@ def _leads_ranking(cells: Sequence[str], columns: Sequence[Sequence[str]]) -> bo
     means = [sum(numbers) / len(numbers) for numbers in below]
     shares = [mean / (first or 1) for first, mean in zip(firsts, means, strict=True)]
     is_proportioned = means == sorted(set(means)) or max(shares) < 2 * min(shares)
+    is_proportioned &= max(shares) > _RANKING_SHARE_MIN
     are_all_rounded = all(number % 10 == 0 for numbers in (firsts, *below) for number in numbers)
     return is_sorted and is_proportioned and not _are_statuses(firsts) and (are_all_rounded or not _are_sizes(firsts))
 
