@@ -140,30 +140,43 @@ static mr_status to_text(mr_string *out, const mr_column *a, size_t row, mr_aren
     return MR_OK;
 }
 
+enum { DATE_CHARS = 10, KEY_END_CHARS = sizeof MR_KEY_END - 1 };
+
 /* Returns whether text has the shape of 2026-01-31, so that it sorts correctly as it is. */
 static int is_padded_date(mr_string text)
 {
-    if (text.size != 10)
+    if (text.size != DATE_CHARS || text.at[4] != '-' || text.at[7] != '-')
         return 0;
-    int fits = 1;
-    for (size_t i = 0; i < 10; i++)
-        fits &= i == 4 || i == 7 ? text.at[i] == '-' : (unsigned)(text.at[i] - '0') < 10;
-    return fits;
+    /* In all other spellings of a time of this size, such as 2026-W5-6, one of these is not a digit. */
+    return (unsigned)(text.at[0] - '0') < 10 && (unsigned)(text.at[5] - '0') < 10 &&
+           (unsigned)(text.at[6] - '0') < 10 && (unsigned)(text.at[8] - '0') < 10 && (unsigned)(text.at[9] - '0') < 10;
 }
 
-/* Writes a time in any common format in ISO 8601, without the time of day at midnight. Other text is unchanged. */
-static mr_status sort_text_of_time(mr_string *out, mr_string text, mr_arena *arena)
+/* Prefixes a time with its ISO 8601 form, without the time of day at midnight, unless it sorts correctly as it is. */
+static mr_status add_time_key(mr_string *out, mr_string text, mr_arena *arena)
 {
     int64_t us;
     *out = text;
     if (is_padded_date(text) || mr_value_parse(MR_TYPE_TIMESTAMP, text, &us) != MR_OK)
         return MR_OK;
-    uint8_t *to = reserve(arena, MR_TIMESTAMP_CHARS);
+    uint8_t *to = reserve(arena, MR_TIMESTAMP_CHARS + KEY_END_CHARS + text.size);
     if (!to)
         return MR_NEED_ROOM;
-    *out = (mr_string){to, us % MR_DAY_US ? mr_timestamp_format(us, to) : mr_date_format(us / MR_DAY_US, to)};
+    size_t key_size = us % MR_DAY_US ? mr_timestamp_format(us, to) : mr_date_format(us / MR_DAY_US, to);
+    memcpy(to + key_size, MR_KEY_END, KEY_END_CHARS);
+    memcpy(to + key_size + KEY_END_CHARS, text.at, text.size);
+    *out = (mr_string){to, key_size + KEY_END_CHARS + text.size};
     arena->used += out->size;
     return MR_OK;
+}
+
+/* Returns text without the prefix that add_time_key() has given it, if any. */
+static mr_string drop_time_key(mr_string text)
+{
+    if (text.size <= DATE_CHARS)
+        return text;
+    size_t end = find_delimiter(text, DATE_CHARS, (mr_string){(const uint8_t *)MR_KEY_END, KEY_END_CHARS});
+    return end == text.size ? text : (mr_string){text.at + end + KEY_END_CHARS, text.size - end - KEY_END_CHARS};
 }
 
 /* Writes a float as 16 hexadecimal digits that sort as the floats do, with NaN last. */
@@ -210,8 +223,13 @@ static mr_status convert_text(mr_conversion operation, mr_column *out, const mr_
                 status = to_text(result, a, i, arena);
             break;
         case MR_SORT_TEXT:
-            status = a->type == MR_TYPE_FLOAT ? sort_text_of_float(result, float_at(a, i), arena)
-                                              : sort_text_of_time(result, a->strings[i], arena);
+            status = sort_text_of_float(result, float_at(a, i), arena);
+            break;
+        case MR_ADD_KEY:
+            status = add_time_key(result, a->strings[i], arena);
+            break;
+        case MR_DROP_KEY:
+            *result = drop_time_key(a->strings[i]);
             break;
         default:
             status = change_case(result, a->strings[i], operation == MR_UPPER, arena);

@@ -8,6 +8,8 @@
 #include "base/mr_column.h"
 #include "base/mr_status.h"
 
+#define MR_KEY_END "\x1f\x1e" /* separates a sort key from the text after it */
+
 /* Operation codes, numbered above all values of mr_operation. */
 typedef enum {
     MR_CONVERT = 64,    /* the first code */
@@ -17,10 +19,12 @@ typedef enum {
     MR_UPPER = 67,
     MR_REPLACE = 68,    /* replaces each b in a with c */
     MR_TO_TEXT = 69,    /* formats as in CSV; also casts between text and binary, with null for invalid UTF-8 */
-    MR_SORT_TEXT = 70,  /* text whose bytes sort like a float, or like the time in a text; other text is unchanged */
-    MR_TO_INT = 71,     /* truncates; NaN and text that is not an int give null */
-    MR_READ_FLOAT = 72, /* parses a float; invalid text gives null */
-    MR_ROUND = 73,      /* rounds a to b decimal places (mr_round.h) */
+    MR_SORT_TEXT = 70,  /* writes a float as text that sorts like it */
+    MR_ADD_KEY = 71,    /* puts ISO 8601 and MR_KEY_END before a time; padded dates and other text are unchanged */
+    MR_DROP_KEY = 72,   /* undoes ADD_KEY */
+    MR_TO_INT = 73,     /* truncates; NaN and text that is not an int give null */
+    MR_READ_FLOAT = 74, /* parses a float; invalid text gives null */
+    MR_ROUND = 75,      /* rounds a to b decimal places (mr_round.h) */
     MR_CONVERT_END
 } mr_conversion;
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from mrcore.engine.expr.expressions import Col
+from mrcore.engine.expr.expressions import Call, Col
+from mrcore.formats.row_form import Columnar
 from mrcore.plan.nodes import Select, SelectRemaining
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, unused_name
@@ -28,6 +29,9 @@ def fit_order(rows: Node, order: Order, create_sort: Callable[[Node, Order], Nod
     new_order = []
     for name, descends in order:
         key = sort_key_of(rows, name)
+        if len(new_order) == len(order) - 1 and not key_columns and _fits_in_place(rows, name, key):
+            keyed = Select(rows, ((name, Call("add_time_key", (Col(name),))),), keeps=True)
+            return Select(create_sort(keyed, order), ((name, Call("drop_time_key", (Col(name),))),), keeps=True)
         if key != Col(name):
             is_time = schema[name].type == "string" and not schema[name].numbers
             name = unused_name(f"{name} as {'time' if is_time else 'number'}", schema)
@@ -42,3 +46,17 @@ def fit_order(rows: Node, order: Order, create_sort: Callable[[Node, Order], Nod
     return SelectRemaining(
         create_sort(without_extra_keys(rows, columns_of(rows) or ()), tuple(new_order)), original_columns
     )
+
+
+def _fits_in_place(rows: Node, name: str, key: Expression) -> bool:
+    """Whether a column of dates can carry its own sort key, which is faster than a second column.
+
+    Equal dates in two spellings are then no ties, so this suits only the last key. A column of Parquet or Arrow would
+    lose its stored type.
+    """
+    if not isinstance(key, Call) or key.arguments[0] != Call("add_time_key", (Col(name),)):
+        return False
+    schema = schema_of(rows) or NO_COLUMNS
+    text = schema.logical_type(name).text
+    is_of_text_files = text is not None and not any(isinstance(table.form, Columnar) for table, _ in text.file_columns)
+    return is_of_text_files and schema[name] in schema.columns

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from mrcore.base.notes import note
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expression_types import CONCAT, converted, scale_of, type_of_leaf, typed_call
-from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, PARSES, Call, Col, Lit, literals_of, set_of
+from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, PARSES, SORT_KEY_END, Call, Col, Lit, literals_of, set_of
 from mrcore.engine.expr.json_values import key_of
 from mrcore.errors import UsageError, type_error
 from mrcore.formats.row_form import NUMBERS
@@ -26,7 +26,6 @@ from mrcore.plan.nodes import Select, cached_in_nodes, first_source
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import ELEMENTS, NO_COLUMNS
 from mrcore.plan.sparse_columns import is_sparse, with_all_values, with_later_values
-from mrcore.plan.text_types import SORT_KEY_END
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

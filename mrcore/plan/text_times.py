@@ -16,6 +16,7 @@ from mrcore.base.notes import note
 from mrcore.engine.expr.expressions import (
     IS_IN,
     SHOWN_WHOLE,
+    SORT_KEY_END,
     TIME_PARTS,
     Call,
     Col,
@@ -48,7 +49,6 @@ from mrcore.plan.text_samples import (
     spelling_of,
     spellings_in,
 )
-from mrcore.plan.text_types import SORT_KEY_END
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -155,12 +155,15 @@ def sort_key(rows: Node, value: Value) -> Value | None:
         return as_time(rows, value)
     # Normalize all times to one spelling, and let other values sort among them as text.
     if not sample.has_clock and are_uniform(spellings_in(value) - {""}):
-        return None if _may_be_codes(sample) or are_all_spellings_known(value) else apply("time_sort_text", value)
+        if _may_be_codes(sample) or are_all_spellings_known(value):
+            return None
+        return apply("split_part", apply("add_time_key", value), SORT_KEY_END, 1)
     # Parsing drops nanoseconds, so in that case append the original text.
     has_nanoseconds = any(re.search(_NANOSECONDS, spelling) for spelling in sorted(spellings_in(value)))
     key = sortable_times(rows, value) if has_nanoseconds else None
     if key is None:
-        key = apply("to_text", _parsed(rows, value, sample))
+        # The ends of time sort correctly as text, so they need parsing only to keep a note from counting them.
+        key = apply("to_text", _parsed(rows, value, sample) if sample.has_ends else apply("to_timestamp", value))
     return apply("choose", apply("is_null", key), value, key)
 
 

@@ -16,7 +16,7 @@ import msgspec
 from msgspec.structs import replace
 
 from mrcore.engine.expr.expression_types import CONCAT
-from mrcore.engine.expr.expressions import PARSES, Call, Lit
+from mrcore.engine.expr.expressions import PARSES, SORT_KEY_END, Call, Lit
 from mrcore.formats.row_form import NUMBERS, Column
 from mrcore.kernels.values.value import read_time
 
@@ -28,8 +28,6 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Table
 
 SOURCES_MAX = 64  # as many as are sampled
-SORT_KEY_END = "\x1f\x1e"
-"""Separates a sort key from the original text after it. Ordinary text never has it."""
 
 _TIME = "time"
 _EMPTY = "empty"
@@ -106,7 +104,8 @@ def of_call(operation: str, arguments: Sequence[Value]) -> TextType | None:
     if first is None:
         return None
     option = arguments[1].expression if len(arguments) > 1 else None
-    if operation in PARSES or (operation, option) in (("multiply", Lit(1)), ("split_part", Lit(SORT_KEY_END))):
+    keeps_values = operation in (*PARSES, "add_time_key", "drop_time_key")
+    if keeps_values or (operation, option) in (("multiply", Lit(1)), ("split_part", Lit(SORT_KEY_END))):
         return derived(first)
     if operation == "list.with_nulls":  # it puts nulls back in place of the empty strings that stood in for them
         return replace(first, literals=first.literals - {_EMPTY})

@@ -126,7 +126,7 @@ def _lacks_column(error: MrcoreError, table: Table) -> bool:
         return False
     # An error may name the object that holds a field, or a temporary column such as ``price.shift()``.
     unseen_names = {name for column in unseen for name in (column.name, *column.path[:1])}
-    return not names or any(unseen_name in name for unseen_name in unseen_names for name in names)
+    return not names or any(unseen_name in name for unseen_name in sorted(unseen_names) for name in names)
 
 
 def _numeric_column_names(table: Table) -> set[str]:

@@ -78,6 +78,18 @@ def test_parquet_statistics_keep_the_row_group_with_infinity(read, tmp_path):
 def test_a_late_spelling_of_a_date_is_sorted_as_a_date(read):
     rows = read(["2025-01-15"] * (SAMPLE_BYTES // 20) + ["2025-10-01", "2025-2-3", "2025-02-03 08:00", "NA"])
     assert column(rows.sort("v").tail(4)) == ["2025-2-3", "2025-02-03 08:00", "2025-10-01", "NA"]
+    assert column(rows.sort("v", descending=True).head(3)) == ["NA", "2025-10-01", "2025-02-03 08:00"]
+    assert column(rows.sort("v").select(v.max())) == ["2025-10-01"]
+
+
+def test_two_spellings_of_a_date_are_ordered_by_the_next_key(read):
+    rows = read(["2025-01-15"] * (SAMPLE_BYTES // 20) + ["2025-2-3", "2025-02-03", "2025-2-3"])
+    assert column(rows.sort("v", "i").tail(3)) == ["2025-2-3", "2025-02-03", "2025-2-3"]
+
+
+@pytest.mark.parametrize("text", ["2025-02-03", "2025-2-3", "2025-02-03T08:00:00", "3 Feb 2025", "2025-02-30", "é" * 9])
+def test_a_time_key_can_be_dropped_again(text):
+    assert OPERATIONS["drop_time_key"].compute(OPERATIONS["add_time_key"].compute(text)) == text
 
 
 def test_sort_text_has_the_order_of_the_floats():

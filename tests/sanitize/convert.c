@@ -129,7 +129,8 @@ void check_convert(void)
     for (int i = 0; i < 300; i++) {
         for (int operation = MR_SPLIT_PART; operation <= MR_REPLACE; operation++)
             convert((mr_conversion)operation, MR_TYPE_STRING, MR_TYPE_STRING, &dice);
-        convert(MR_SORT_TEXT, MR_TYPE_STRING, MR_TYPE_STRING, &dice);
+        convert(MR_ADD_KEY, MR_TYPE_STRING, MR_TYPE_STRING, &dice);
+        convert(MR_DROP_KEY, MR_TYPE_STRING, MR_TYPE_STRING, &dice);
         convert(MR_SORT_TEXT, MR_TYPE_FLOAT, MR_TYPE_STRING, &dice);
         for (mr_type type = MR_TYPE_INT; type <= MR_TYPE_DECIMAL + 3; type++) {
             int is_number = type == MR_TYPE_INT || type == MR_TYPE_FLOAT || type >= MR_TYPE_DECIMAL;

@@ -96,6 +96,11 @@ class RefusedValue(OverflowError):
     """
 
 
+SORT_KEY_END = "\x1f\x1e"
+"""Separates a sort key from the original text after it. Ordinary text never has it."""
+_DATE_SIZE = len("2026-01-31")
+
+
 class Col(msgspec.Struct, frozen=True, array_like=True, tag="col"):
     """The value of a column."""
 
@@ -367,10 +372,18 @@ def _time_converter(kind: str) -> Callable[[Any], Any]:
     return convert
 
 
-def _time_sort_text(text: str) -> str:
-    """Returns a time in ISO 8601, without the time of day at midnight. Other text is returned unchanged."""
+def _add_time_key(text: str) -> str:
+    """Prefixes a time with a key by which it sorts among dates such as 2026-01-31. Those and other text need none."""
     time = _time_converter("timestamp")(text)
-    return text if time is None else time.isoformat().removesuffix("T00:00:00")
+    key = text if time is None else time.isoformat().removesuffix("T00:00:00")
+    return text if key == text and (time is None or len(text) == _DATE_SIZE) else f"{key}{SORT_KEY_END}{text}"
+
+
+def _drop_time_key(text: str) -> str:
+    """Returns text without the prefix that :func:`_add_time_key` has given it, if any."""
+    data = text.encode(errors="surrogatepass")
+    _, end, original = data[_DATE_SIZE:].partition(SORT_KEY_END.encode())
+    return original.decode(errors="surrogatepass") if end else text
 
 
 def _float_sort_text(value: float) -> str:
@@ -554,7 +567,8 @@ OPERATIONS = _Operations(
         "to_timestamp": Operation(("time",), "timestamp", _time_converter("timestamp")),
         **{f"parse_{kind}": Operation(("plain", "string"), kind, parser_of(kind)) for kind in TIMES},
         **{f"clamped_{kind}": Operation(("string", "string"), kind, parser_of(kind, clamps=True)) for kind in TIMES},
-        "time_sort_text": Operation(("string",), "string", _time_sort_text),
+        "add_time_key": Operation(("string",), "string", _add_time_key),
+        "drop_time_key": Operation(("string",), "string", _drop_time_key),
         "float_sort_text": Operation(("float",), "string", _float_sort_text),
         "days_after": Operation(("date", "int"), "date", _days_after, "+"),
         "days_between": Operation(("date", "date"), "int", lambda a, b: (a - b).days, "-"),

@@ -10,6 +10,8 @@ cdef extern from "expr/mr_convert.h" nogil:
         MR_REPLACE
         MR_TO_TEXT
         MR_SORT_TEXT
+        MR_ADD_KEY
+        MR_DROP_KEY
         MR_TO_INT
         MR_READ_FLOAT
         MR_ROUND
