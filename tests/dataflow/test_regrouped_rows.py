@@ -82,3 +82,10 @@ def test_an_aggregate_of_untyped_rows_may_be_the_smallest_int64(tmp_path):
 def test_a_remainder_of_decimals_in_untyped_rows_has_the_sign_of_the_divisor():
     rows = mr.from_items([{"a": -7, "b": Decimal(2)}, {"a": 7, "b": Decimal(-2)}, {"a": Decimal("-7.5"), "b": 2}])
     assert rows.select(mr.col("a") % mr.col("b")).rows() == [(1,), (-1,), (Decimal("0.5"),)]
+
+
+def test_the_least_int_is_a_minimum_in_typed_and_untyped_rows():
+    least = -(1 << 63)
+    rows = mr.from_dicts([{"v": 5}, {"v": least}])
+    for source in (rows, rows.map(dict)):
+        assert source.agg(v=mr.min("v")).collect(mr.Inline()) == [{"v": least}]

@@ -301,3 +301,11 @@ def test_convert_writes_a_late_key(tmp_path, options, form):
     assert values_in(tmp_path / f"out.{form}", form) == sorted(
         sorted((key, str(value)) for key, value in row.items()) for row in rows
     )
+
+
+def test_a_late_key_from_a_pipe_is_an_error_without_a_traceback(tmp_path):
+    text = '{"a":1}\n' * 200_000 + '{"a":1,"b":2}\n'
+    command = [sys.executable, "-P", "-m", "mrcore", "convert", "--format", "jsonl", "-o", "out.csv", "-"]
+    done = subprocess.run(command, input=text, cwd=tmp_path, capture_output=True, text=True, check=False)
+    (line,) = done.stderr.splitlines()
+    assert done.returncode and "'b'" in line and "--infer-all" in line and "ValueError" not in line

@@ -26,8 +26,10 @@ from mrcore.errors import (
     BadRecordError,
     BudgetError,
     DiskFullError,
+    ErrorCode,
     MrcoreError,
     UserCodeError,
+    code_of,
     plain_text,
     shown,
     with_code_of,
@@ -120,6 +122,10 @@ class UserErrors:
                 value_error = (UserCodeError if record() is None else BadRecordError)(f"{shown(str(error))}: {where()}")
                 value_error.record = record()
                 raise with_code_of(error, value_error) from None
+            case ValueError() if code_of(error)[0] == ErrorCode.NEW_KEY:  # no code of the user's has failed
+                key_error = UserCodeError(f"{shown(str(error))}: {where()}")
+                key_error.record = record()
+                raise with_code_of(error, key_error) from None
             case ValuesReadError():
                 raise _wrapped(error, str(error), where, record) from error
             case RecordTooLarge():

@@ -129,7 +129,10 @@ class TableReader:
         """Yields :attr:`columns` for the rows of a record batch that starts at row ``first_row`` of its file."""
         step = self._rows_at_once(batch)
         for start in range(0, max(1, batch.num_rows), step):
-            yield from self._take_slice(file, batch.slice(start, step), first_row + start, path)
+            rows = batch.slice(start, step)
+            if self._has_cells or self._has_texts:
+                _check_row_sizes(rows, path)
+            yield from self._take_slice(file, rows, first_row + start, path)
 
     def _rows_at_once(self, batch: Batch) -> int:
         """Returns how many rows to convert at once.
@@ -180,6 +183,19 @@ class TableReader:
             is_time = column.type in ("date", "timestamp")
             user_error = bad_time(path, row, column.name) if is_time else bad_value(path, row, column)
             raise user_error from user_error.__cause__
+
+
+def _check_row_sizes(rows: Batch, path: bytes) -> None:
+    """Raises BudgetError if a nested value is too large to be converted within the task's memory."""
+    from mrcore.kernels.formats.parquet_nested import row_bytes_max, row_too_large
+
+    if size_of(rows) <= row_bytes_max():
+        return
+    for name, values in zip(rows.schema.names, rows.columns, strict=True):
+        if values.type.num_fields and size_of(values) > row_bytes_max():
+            size = max(size_of(values.slice(row, 1)) for row in range(len(values)))
+            if size > row_bytes_max():
+                raise row_too_large(shown(path), name, size)
 
 
 def read_table_rows(path: bytes, table: TableForm) -> Iterator[dict[str, Any]]:

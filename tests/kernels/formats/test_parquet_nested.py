@@ -216,3 +216,14 @@ def test_one_long_list_is_refused_and_many_short_ones_are_not(tmp_path, name, op
     short = pa.ListArray.from_arrays(range(0, len(values) + 1, len(values) // 10), values)
     pq.write_table(pa.table({"v": short}), tmp_path / "short.parquet")
     assert count_rows(tmp_path / "short.parquet", 8 << 20, **options) == 10
+
+
+def test_one_long_list_of_an_arrow_file_is_refused(tmp_path):
+    values = pa.repeat(0, 10_000_000)
+    table = pa.table({"v": pa.ListArray.from_arrays([0] * 100 + [len(values)], values)})
+    with pa.ipc.new_file(tmp_path / "long.arrow", table.schema) as writer:
+        writer.write_table(table)
+    lengths = mr.read_ipc(tmp_path / "long.arrow").select(mr.col("v").list.len().max())
+    with pytest.raises(mr.BudgetError, match=r"too large: .*long\.arrow, column v: .*--memory"):
+        lengths.collect(mr.Local(workers=0, memory="256MiB"))
+    assert lengths.collect(mr.Local(workers=0, memory="2GiB")) == [{"v": len(values)}]
