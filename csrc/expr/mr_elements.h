@@ -19,7 +19,8 @@ typedef enum {
     MR_NO_LIST = 0,       /* the value is not a well-formed list */
     MR_OTHER_ELEMENT = 1, /* an element does not have the expected type */
     MR_NO_ELEMENT = 2,    /* an index is out of bounds */
-    MR_OTHER_LENGTH = 3   /* lists that are exploded together differ in length */
+    MR_OTHER_LENGTH = 3,  /* lists that are exploded together differ in length */
+    MR_OTHER_KEY = 4      /* an object has an unexpected key */
 } mr_list_fault_kind;
 
 typedef struct {

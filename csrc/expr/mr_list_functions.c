@@ -286,6 +286,39 @@ static mr_item field_of_json(list_context *context, mr_string name)
     return match.text.size && read_item(context, match, &item) ? persist_item(context, item) : NULL_ITEM;
 }
 
+/* Looks for a key among `names`, each of which ends with NUL. It starts at *next and moves that past the match, because
+ * objects usually have their keys in one order. */
+static int find_name(mr_string names, mr_item key, size_t *next)
+{
+    for (size_t seen = 0; seen < names.size;) {
+        const uint8_t *name = names.at + *next, *end = memchr(name, 0, names.size - *next);
+        if (!end)
+            return 0;
+        size_t size = (size_t)(end - name);
+        seen += size + 1;
+        *next = *next + size + 1 < names.size ? *next + size + 1 : 0;
+        if (size == key.size && (!size || !memcmp(name, key.at, size)))
+            return 1;
+    }
+    return 0;
+}
+
+/* Returns true, or records an error if a JSON object has a key that is not among `names`. */
+static mr_item check_keys(list_context *context, mr_string names)
+{
+    mr_element key, value;
+    mr_item item = NULL_ITEM;
+    for (size_t next = 0; context->elements.at < context->elements.end && !context->status;) {
+        uint8_t *scratch = context->scratch;
+        if (!mr_elements_take(&context->elements, &key, ':') || !mr_elements_take(&context->elements, &value, ',') ||
+            !mr_element_read(key, MR_TYPE_STRING, 0, &scratch, &item))
+            fail(context, MR_OTHER_ELEMENT, context->list);
+        else if (!find_name(names, item, &next))
+            fail(context, MR_OTHER_KEY, key.text);
+    }
+    return (mr_item){.number = 1};
+}
+
 /* Returns field number call->field of a binary-encoded struct. */
 static mr_item field_of_cell(list_context *context)
 {
@@ -518,6 +551,8 @@ static mr_item compute_row(list_context *context, const mr_column *b, const mr_c
     switch (context->call->operation) {
     case MR_FIELD:
         return context->call->layout ? field_of_cell(context) : field_of_json(context, b->strings[row]);
+    case MR_CHECK_KEYS:
+        return check_keys(context, b->strings[row]);
     case MR_LEN:
         return (mr_item){.number = (uint64_t)remaining_length(context)};
     case MR_GET:
@@ -626,7 +661,8 @@ mr_status mr_list_compute(mr_list_call *call, mr_column *out, const mr_column *a
 {
     if (call->operation <= MR_SPLIT_GET)
         return mr_split_compute(call, out, a, b, c, rows, arena);
-    const int is_object = call->operation == MR_FIELD, is_text = mr_type_is_text(out->type);
+    const int is_object = call->operation == MR_FIELD || call->operation == MR_CHECK_KEYS;
+    const int is_text = mr_type_is_text(out->type);
     mr_nulls_join(out, a, call->operation == MR_HAS && call->first ? a : b, rows);
     for (size_t row = 0; row < rows; row++) {
         /* Run the fast path as far as it goes, then handle one row on the general path. */

@@ -30,7 +30,8 @@ typedef enum {
     MR_REVERSE,
     MR_SORT, /* first: descending; second: nulls come last */
     MR_UNIQUE,
-    MR_COUNT_UNIQUE
+    MR_COUNT_UNIQUE,
+    MR_CHECK_KEYS /* true, or fails if JSON object a has a key that is not in b, where a NUL follows each key */
 } mr_list_operation;
 
 typedef struct {

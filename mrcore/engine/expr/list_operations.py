@@ -21,7 +21,7 @@ from mrcore.engine.expr.expressions import INT_MAX, LET, Call, Lit, Operation, m
 from mrcore.engine.expr.list_values import ANY, checked, element, elements, shown
 from mrcore.engine.expr.wide_values import widen
 from mrcore.formats.row_form import WIDE_DECIMALS, WIDE_TYPES
-from mrcore.kernels.expr.list_functions import NO_ELEMENT, list_error
+from mrcore.kernels.expr.list_functions import NO_ELEMENT, OTHER_KEY, list_error
 from mrcore.kernels.values.value import DECIMALS, counted
 
 TYPE_CHECKING = False
@@ -168,6 +168,16 @@ def _field(value: Any, key: str, converts: bool, kind: str) -> Any:
     if type(value) is tuple and len(value) == 2:  # an entry of a map
         value = {"key": value[0], "value": value[1]}
     return element(value.get(key), kind, converts=converts, of="field") if isinstance(value, dict) else None
+
+
+def _check_keys(value: Any, names: str, _: str) -> bool | None:
+    """Returns True for an object, or raises if it has a key that is not in ``names``, where a NUL follows each key."""
+    if not isinstance(value, dict):
+        return None
+    known = names.split("\0")[:-1]
+    for key in [key for key in value if key not in known][:1]:
+        raise list_error(OTHER_KEY, shown(key))
+    return True
 
 
 def _key(value: Any) -> tuple[bool, Any]:
@@ -320,6 +330,7 @@ OPERATIONS = {
     "split_any": _operation("string string int", "string", _split_get, 2),  # with null_on_oob, so it cannot fail
     "field": _operation("json string", "any", _field, 1),
     "struct_field": _operation("json string", "any", _field, 1),  # a nested result keeps its type in Parquet output
+    "check_keys": _operation("json string", "bool", _check_keys),
     "len": _operation("json", "int", lambda values, _: len(checked(values))),
     "get": _operation("json int", "any", _get, 1),
     "contains": _operation("json any", "bool", _contains, 1, takes_nulls=True),

@@ -6,6 +6,7 @@ from mrcore.kernels.values.cell_types import Layout
 NAMES: tuple[str, ...]
 NO_LIST: int
 OTHER_ELEMENT: int
+OTHER_KEY: int
 NO_ELEMENT: int
 OTHER_LENGTH: int
 SHOWN_MAX: int

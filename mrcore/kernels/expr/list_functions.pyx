@@ -27,9 +27,9 @@ cdef extern from "expr/mr_list_functions.h" nogil:
 
 NAMES = (  # by their number in mr_list_functions.h
     "split", "split_len", "split_get", "field", "len", "get", "contains", "join", "sum", "mean", "min", "max", "slice",
-    "cast", "reverse", "sort", "unique", "n_unique",
+    "cast", "reverse", "sort", "unique", "n_unique", "check_keys",
 )
-NO_LIST, OTHER_ELEMENT, NO_ELEMENT, OTHER_LENGTH = range(4)  # as in mr_elements.h
+NO_LIST, OTHER_ELEMENT, NO_ELEMENT, OTHER_LENGTH, OTHER_KEY = range(5)  # as in mr_elements.h
 SHOWN_MAX = 60  # maximum number of characters of a value shown in an error
 
 
@@ -37,7 +37,7 @@ def list_error(int fault, str text not None, str kind="", index=0, str of=""):
     """Returns the exception for a failed list operation; like all expression errors, it is an OverflowError.
 
     Args:
-        fault: ``NO_LIST``, ``OTHER_ELEMENT``, ``NO_ELEMENT`` or ``OTHER_LENGTH``.
+        fault: ``NO_LIST``, ``OTHER_ELEMENT``, ``NO_ELEMENT``, ``OTHER_LENGTH`` or ``OTHER_KEY``.
         text: the offending value.
         kind: the element type.
         index: the index that is out of bounds, for ``NO_ELEMENT``.
@@ -51,6 +51,9 @@ def list_error(int fault, str text not None, str kind="", index=0, str of=""):
         return OverflowError(f"index {index} is out of bounds: {text}: pass null_on_oob=True to get null")
     if fault == OTHER_LENGTH:
         return OverflowError(f"lists of different lengths in one row: {text}: explode one column at a time")
+    if fault == OTHER_KEY:
+        error = OverflowError(f"an object has a field that the sample lacks: {text}: state its type with types=")
+        return with_code(error, ErrorCode.NEW_KEY)
     remedy = {
         "cast": "cast to another type, or leave such rows out",
         "field": "state the field's type where the JSON is read, as in types={'items.price': float}, or 'json' for any",

@@ -13,7 +13,7 @@ import enum
 
 from msgspec.structs import replace
 
-from mrcore.engine.expr.expressions import Col
+from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.functions.other_keys import (
     CarriedKeys,
     KeysAlsoAsText,
@@ -23,7 +23,8 @@ from mrcore.engine.functions.other_keys import (
     RestoredKeys,
 )
 from mrcore.engine.functions.row_functions import ColumnOf
-from mrcore.formats.row_form import CARRIED_KEYS, Column
+from mrcore.formats.discovery.paths import options_of
+from mrcore.formats.row_form import CARRIED_KEYS, Column, JsonLines
 from mrcore.plan import json_keys, nodes
 from mrcore.plan.json_keys import is_check, may_have_extra_keys, passes_keys_on, select_with_keys, unchecked
 from mrcore.plan.nodes import Node
@@ -195,6 +196,10 @@ class _Rewriter:
         """Returns the steps that replace a marker, on top of ``rows``."""
         demand = self._demands[marker]
         if isinstance(marker, json_keys.UnnestedKeys):
+            # Python would have to look at every object, so a job that can restart rejects unknown fields instead.
+            may_restart = demand and marker in self._written and self._can_restart()
+            if may_restart and (checked := _with_known_fields(marker, rows)) is not None:
+                return checked
             late_fields = LateFields(columns_of(rows) or (), marker.objects)
             return nodes.Apply(rows, "map", late_fields) if demand else rows
         if not may_have_extra_keys(rows):
@@ -211,6 +216,17 @@ class _Rewriter:
                 return _checked(rows)
         return rows
 
+    def _can_restart(self) -> bool:
+        """Whether the job runs again with the columns of all rows if a step rejects a key."""
+        tables = [node for node in self._nodes if isinstance(node, nodes.Table)]
+        are_sampled = all(options_of(table.paths).is_sampled for table in tables if isinstance(table.form, JsonLines))
+        are_files = all(table.size is not None and not table.cut for table in tables)
+        calls_functions = any(
+            isinstance(node, nodes.Apply | nodes.RowBatches | nodes.Cache) and not is_check(node)
+            for node in self._nodes
+        )
+        return self._may_reject and are_sampled and are_files and not calls_functions
+
     def _stored_with_keys(self, node: Node, inputs: tuple[Node, ...]) -> Node:
         """Returns a step that stores rows in column files, given a first input whose extra keys are packed."""
         packed = node.with_inputs(inputs)
@@ -220,6 +236,17 @@ class _Rewriter:
         if self._demands[node] is _Demand.UNUSED:
             return selected(packed, column_names(node))
         return nodes.Apply(packed, "map", RestoredKeys(columns_of(node) or ()))
+
+
+def _with_known_fields(marker: json_keys.UnnestedKeys, rows: Node) -> Node | None:
+    """Returns a plan that natively rejects objects with unknown fields, or None if a known name has a NUL."""
+    for name, fields in marker.objects:
+        if any("\0" in field for field in fields):
+            return None
+        names = Lit("".join([f"{field}\0" for field in fields]))
+        check = Call("list.check_keys", (Col(name), names, Lit("bool")))
+        rows = nodes.Where(rows, Call("or", (check, Call("is_null", (check,)))))
+    return rows
 
 
 def _only_filters(node: Node, index: int) -> bool:
