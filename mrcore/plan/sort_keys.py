@@ -26,7 +26,7 @@ def fit_order(rows: Node, order: Order, create_sort: Callable[[Node, Order], Nod
     """
     schema = schema_of(rows) or NO_COLUMNS
     key_columns: dict[str, Expression] = {}
-    new_order = []
+    new_order: list[tuple[str, bool]] = []
     for name, descends in order:
         key = sort_key_of(rows, name)
         if len(new_order) == len(order) - 1 and not key_columns and _fits_in_place(rows, name, key):
