@@ -142,10 +142,10 @@ def _merged(texts: Sequence[TextType]) -> TextType:
 
     Beyond :data:`SOURCES_MAX` it keeps only columns of a new kind, so that a chain of unions takes linear time.
     """
-    sources = list(texts[0].sources)
+    sources = texts[0].sources
     for text in texts[1:]:
-        for source in text.sources:
+        for source in () if text.sources is sources else text.sources:  # as in a union of a dataset with itself
             if len(sources) < SOURCES_MAX or all(source[1] != column for _, column in sources):
-                sources.append(source)
+                sources = (*sources, source)
     literals = frozenset[str]().union(*[text.literals for text in texts])
-    return TextType(tuple(sources), literals, max([text.list_depth for text in texts]), is_derived=True)
+    return TextType(sources, literals, max([text.list_depth for text in texts]), is_derived=True)

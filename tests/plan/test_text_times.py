@@ -139,7 +139,8 @@ def test_text_that_has_times_is_compared_as_times(read, tier, capsys, values):
     assert column(rows.where(col("day") > "2026-01-01")) == column(rows.where(col("day") >= FEBRUARY)) == [late]
     assert column(rows.where(col("day") == "2025-12-25")) == [early]
     said = capsys.readouterr().err
-    assert said.count("\n") == 1 and "--type day=string (types={'day': 'string'}) compares text" in said
+    assert "--type day=string (types={'day': 'string'}) compares text" in said
+    assert said.count("\n") == (2 if early.endswith("+0000") else 1)  # an offset adds the note about UTC
 
 
 def test_a_stated_string_is_compared_as_text(read, capsys):

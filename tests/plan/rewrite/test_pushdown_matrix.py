@@ -66,7 +66,7 @@ OPERATORS = {  # each with what is read besides v, and the column of a filter th
     "row index": (lambda rows, _: rows.with_row_index("n").filter(col("n") > 2), "", None),
     "unused row index": (lambda rows, _: rows.with_row_index("n"), "", None),
     "sample": (lambda rows, _: rows.sample(0.6, seed=1), "", "v"),
-    "distinct": (lambda rows, _: rows.drop("unused", "words", "t").distinct(), "k", "v"),
+    "distinct": (lambda rows, _: rows.select("k", "v").distinct(), "k", "v"),
     "unique": (lambda rows, _: rows.unique("k", keep="last", maintain_order=True), "k", "k"),
     "concat": (lambda rows, _: mr.concat([rows, rows.sort("k")]), "k", "v"),
     "groups": (lambda rows, _: rows.group_by("k").agg(v=mr.sum("v"), t=mr.sum("t"), u=mr.max("unused")), "k", "k"),
