@@ -152,17 +152,31 @@ static int is_padded_date(mr_string text)
            (unsigned)(text.at[6] - '0') < 10 && (unsigned)(text.at[8] - '0') < 10 && (unsigned)(text.at[9] - '0') < 10;
 }
 
-/* Prefixes a time with its ISO 8601 form, without the time of day at midnight, unless it sorts correctly as it is. */
+/* Returns the offset of MR_KEY_END after a key, which is at least as long as a date, or text.size if there is none. */
+static size_t find_key_end(mr_string text)
+{
+    return find_delimiter(text, DATE_CHARS, (mr_string){(const uint8_t *)MR_KEY_END, KEY_END_CHARS});
+}
+
+/* Prefixes a time with its ISO 8601 form, without the time of day at midnight, unless it sorts correctly as it is.
+ * Other text that seems to have a key is prefixed with that part of itself, so that drop_time_key() restores it. */
 static mr_status add_time_key(mr_string *out, mr_string text, mr_arena *arena)
 {
-    int64_t us;
+    int64_t us = 0;
     *out = text;
-    if (is_padded_date(text) || mr_value_parse(MR_TYPE_TIMESTAMP, text, &us) != MR_OK)
+    if (is_padded_date(text))
         return MR_OK;
-    uint8_t *to = reserve(arena, MR_TIMESTAMP_CHARS + KEY_END_CHARS + text.size);
+    size_t key_size = find_key_end(text);
+    int seems_keyed = key_size < text.size;
+    if (!seems_keyed && mr_value_parse(MR_TYPE_TIMESTAMP, text, &us) != MR_OK)
+        return MR_OK;
+    uint8_t *to = reserve(arena, (seems_keyed ? key_size : MR_TIMESTAMP_CHARS) + KEY_END_CHARS + text.size);
     if (!to)
         return MR_NEED_ROOM;
-    size_t key_size = us % MR_DAY_US ? mr_timestamp_format(us, to) : mr_date_format(us / MR_DAY_US, to);
+    if (seems_keyed)
+        memcpy(to, text.at, key_size);
+    else
+        key_size = us % MR_DAY_US ? mr_timestamp_format(us, to) : mr_date_format(us / MR_DAY_US, to);
     memcpy(to + key_size, MR_KEY_END, KEY_END_CHARS);
     memcpy(to + key_size + KEY_END_CHARS, text.at, text.size);
     *out = (mr_string){to, key_size + KEY_END_CHARS + text.size};
@@ -173,9 +187,7 @@ static mr_status add_time_key(mr_string *out, mr_string text, mr_arena *arena)
 /* Returns text without the prefix that add_time_key() has given it, if any. */
 static mr_string drop_time_key(mr_string text)
 {
-    if (text.size <= DATE_CHARS)
-        return text;
-    size_t end = find_delimiter(text, DATE_CHARS, (mr_string){(const uint8_t *)MR_KEY_END, KEY_END_CHARS});
+    size_t end = text.size > DATE_CHARS ? find_key_end(text) : text.size;
     return end == text.size ? text : (mr_string){text.at + end + KEY_END_CHARS, text.size - end - KEY_END_CHARS};
 }
 

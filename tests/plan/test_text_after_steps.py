@@ -82,6 +82,12 @@ def test_a_late_spelling_of_a_date_is_sorted_as_a_date(read):
     assert column(rows.sort("v").select(v.max())) == ["2025-10-01"]
 
 
+def test_a_sort_by_date_keeps_text_that_looks_like_a_sort_key(read):
+    texts = ["2025-01-15\x1f\x1e2025-1-15", "some free text \x1f\x1e tail \x1f\x1e"]
+    assert column(read(["2025-01-15"] * (SAMPLE_BYTES // 20) + texts).sort("v").tail(2)) == texts
+    assert [OPERATIONS["drop_time_key"].compute(OPERATIONS["add_time_key"].compute(text)) for text in texts] == texts
+
+
 def test_two_spellings_of_a_date_are_ordered_by_the_next_key(read):
     rows = read(["2025-01-15"] * (SAMPLE_BYTES // 20) + ["2025-2-3", "2025-02-03", "2025-2-3"])
     assert column(rows.sort("v", "i").tail(3)) == ["2025-2-3", "2025-02-03", "2025-2-3"]

@@ -374,6 +374,8 @@ def _time_converter(kind: str) -> Callable[[Any], Any]:
 
 def _add_time_key(text: str) -> str:
     """Prefixes a time with a key by which it sorts among dates such as 2026-01-31. Those and other text need none."""
+    if (rest := _drop_time_key(text)) != text:  # it seems to have a key, so it needs one to survive dropping that
+        return text[: len(text) - len(rest)] + text
     time = _time_converter("timestamp")(text)
     key = text if time is None else time.isoformat().removesuffix("T00:00:00")
     return text if key == text and (time is None or len(text) == _DATE_SIZE) else f"{key}{SORT_KEY_END}{text}"
