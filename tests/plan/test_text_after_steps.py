@@ -132,6 +132,15 @@ def test_unpivot_of_numbers_beside_numeric_text_keeps_the_text_and_the_order(rea
     assert column(rows.select(v.max())) == [100]
 
 
+def test_unpivot_of_dates_beside_times_in_text_keeps_the_order(read):
+    rows = read(["1 March 2026", "9 April 2024"], others=["2025-01-01"] * 2, types={"w": "date"})
+    assert column(rows.unpivot(["w", "v"], value_name="v").sort("v")) == [
+        "9 April 2024",
+        *["2025-01-01"] * 2,
+        "1 March 2026",
+    ]
+
+
 def test_lists_are_ordered_by_their_times_and_keep_their_text(read):
     lists = read(["1 March 2026", "NA", "", "2 April 2025"]).agg(v.implode())
     assert lists.select(a=v.list.min(), b=v.list.max(), c=v.list.sort(descending=True)).collect(INLINE) == [

@@ -8,6 +8,7 @@ from mrcore.dataflow.expr.expressions import Expr, all_of, lit
 from mrcore.dataflow.expr.selection import column_names, existing_names
 from mrcore.dataflow.methods.key_selectors import key_patterns
 from mrcore.dataflow.methods.row_methods import NUMBERS, as_key, column, new_name, project_columns
+from mrcore.engine.expr.expressions import TIMES
 from mrcore.errors import UsageError, wrong_column_type
 from mrcore.formats.row_form import JsonLines
 from mrcore.plan.json_keys import ALL_KEYS, UnnestedKeys, needing_keys
@@ -79,6 +80,9 @@ def unpivoted(rows: Rows, on: Any, index: Any, names: tuple[str, str]) -> Rows:
     values = [column(name) for name in value_columns]
     if len(types) > 1 and (texts := as_numeric_text(rows.plan, value_columns)) is not None:
         values = [Expr(text) for text in texts]
+    elif "string" in types and types <= {"string", *TIMES}:  # a cast would make times in text plain text
+        pairs = zip(value_columns, values, strict=True)
+        values = [value if rows.schema[name] == "string" else value.cast(str) for name, value in pairs]
     elif len(types) > 1:
         common_type = float if all(kind.startswith(NUMBERS) for kind in sorted(types)) else str
         values = [value.cast(common_type) for value in values]
