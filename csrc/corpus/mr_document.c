@@ -159,6 +159,28 @@ static mr_document_fault parse(mr_document *document, const uint8_t *cursor, con
                                                                                             : MR_DOCUMENT_SOUND;
 }
 
+size_t mr_document_line_ends(mr_mask_fn find, const uint8_t *text, size_t size, uint16_t *ends)
+{
+    uint64_t masks[MR_MASK_BYTES * MR_DOCUMENT_WINDOW / MR_MASK_LANE];
+    const size_t lanes = (size + MR_MASK_LANE - 1) / MR_MASK_LANE;
+    uint16_t *next = ends;
+    find(text, lanes, (const uint8_t *)"\n\n\n", masks);
+    if (size % MR_MASK_LANE)
+        masks[MR_MASK_BYTES * (lanes - 1)] &= ((uint64_t)1 << size % MR_MASK_LANE) - 1;
+    for (size_t lane = 0; lane < lanes; lane++) {
+        uint64_t bits = masks[MR_MASK_BYTES * lane];
+        /* Always store four, because a branch for each LF is mispredicted. */
+        do {
+            for (int unrolled = 0; unrolled < 4; unrolled++) {
+                *next = (uint16_t)(lane * MR_MASK_LANE + (size_t)__builtin_ctzll(bits | (uint64_t)1 << 63) + 1);
+                next += bits != 0;
+                bits &= bits - 1;
+            }
+        } while (bits);
+    }
+    return (size_t)(next - ends);
+}
+
 #define DEFINE_CPU_PATH(level)                                                         \
     static mr_document_fault parse_##level(mr_document *document, const uint8_t *line) \
     {                                                                                  \

@@ -9,10 +9,12 @@
 #define MR_DOCUMENT_H
 
 #include "base/mr_column.h"
+#include "base/mr_mask.h"
 
-#define MR_DOCUMENT_SLACK 128  /* the bytes past the end of a buffer that a kernel may access */
-#define MR_DOCUMENT_FIELDS 32  /* maximum number of selected fields: one bit each in a uint32_t */
-#define MR_DOCUMENT_DEPTH 1000 /* maximum nesting of objects and arrays */
+#define MR_DOCUMENT_SLACK 128   /* the bytes past the end of a buffer that a kernel may access */
+#define MR_DOCUMENT_FIELDS 32   /* maximum number of selected fields: one bit each in a uint32_t */
+#define MR_DOCUMENT_WINDOW 4096 /* the most bytes that mr_document_line_ends() searches at once */
+#define MR_DOCUMENT_DEPTH 1000  /* maximum nesting of objects and arrays */
 
 typedef enum {
     MR_DOCUMENT_SOUND = 0,     /* no error */
@@ -43,6 +45,10 @@ typedef struct mr_document_path {
 } mr_document_path;
 
 extern const mr_document_path mr_document_scalar, mr_document_avx2;
+
+/* Writes the offset after each LF in at most MR_DOCUMENT_WINDOW bytes of text, and returns their number. `ends` must
+ * hold MR_DOCUMENT_WINDOW + 4 numbers. For short lines, this is several times as fast as a memchr() for each. */
+size_t mr_document_line_ends(mr_mask_fn find, const uint8_t *text, size_t size, uint16_t *ends);
 
 /* Returns the next non-blank line of [*next, end), without its LF, and advances *next. With `paragraphs`, returns all
  * lines up to the next blank line. Returns a string of size 0 at the end of the input. */

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from typing import Any
 
 import msgspec
@@ -12,6 +13,7 @@ from mrcore.corpus.steps import Decontaminate, Dedup, Filter, Quality, Sample, W
 from mrcore.corpus.values import value_of
 from mrcore.kernels.base.hash import drawn
 from mrcore.kernels.corpus.documents import Arena
+from mrcore.kernels.corpus.exact_dedup import Verdicts
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -81,16 +83,17 @@ def _verdicts(scan: Scan, number: int, step: Dedup | Decontaminate) -> Callable[
     places = scan.task.places()
     if isinstance(step, Decontaminate):
         return lambda: batch.apply(verdicts, places, [b',"rule":"contaminated","example":'], False)
-    reason_prefixes = [b',"rule":"duplicate","kept":']
-    hashes = step.bands * step.rows
+    counts_copies = bool(scan.task.job.mark)
     if step.near:
+        hashes = step.bands * step.rows
         limit = step.near if step.min_equal_hashes else None
         similarities = [round(equal / hashes, 4) for equal in range(hashes + 1)]
         reason_prefixes = [
             _members(rule="near_duplicate", value=similarity, limit=limit) + b',"kept":' for similarity in similarities
         ]
+        return lambda: batch.apply(verdicts, places, reason_prefixes, counts_copies)
     if not step.rewrites:
-        return lambda: batch.apply(verdicts, places, reason_prefixes, bool(scan.task.job.mark))
+        return functools.partial(Verdicts(verdicts, places, scan.task.allocate, counts_copies).apply, batch)
     repeats = scan.task.records(f"repeats {number}")
     reason_prefix = _members(rule=f"duplicate_{step.of}") + b',"value":'
 

@@ -70,6 +70,11 @@ class CorpusJob(msgspec.Struct, frozen=True):
         return bool(readers) and all(isinstance(step, Dedup) and step.compares_bytes for step in readers)
 
     @property
+    def has_exact_dedup(self) -> bool:
+        """Whether any step removes exact duplicates."""
+        return any(isinstance(step, Dedup) and not step.near for step in self.filters)
+
+    @property
     def mark(self) -> str:
         """The column that receives each document's verdict if the job marks instead of removing; else empty."""
         return self.end.mark if isinstance(self.end, Write) else ""

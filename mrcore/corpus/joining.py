@@ -1,4 +1,4 @@
-"""Tasks that join the output of the last pass: the pieces of an output file, and the lists of removed documents.
+"""The task that joins the pieces of an output file, which tasks of the last pass have written.
 
 Plain concatenation (:mod:`mrcore.runtime.stages.joined_parts`) is not enough: pieces also contain removals, and the
 pieces of a table contain rows that still have to be encoded. A join produces the same files as a single task that had
@@ -13,29 +13,21 @@ from typing import Any
 
 import msgspec
 
-from mrcore.base.urls import is_url
 from mrcore.corpus.lines import LineWriter
 from mrcore.corpus.pieces import BLOCK_BYTES, Kind, corrupt_piece, read_frames
 from mrcore.corpus.task import SUMMARY
-from mrcore.engine.copy_task import checked_path
-from mrcore.engine.minimum_memory import read_ahead_bytes
-from mrcore.errors import InputError, shown
 from mrcore.formats.row_form import Columnar
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.inputs.mapped import changed, open_input
 from mrcore.storage.inputs.remote_files import read_into
-from mrcore.storage.outputs.partfile import pieces_of_part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Iterable, Iterator
 
     from mrcore.corpus.task import Task
-    from mrcore.kernels.corpus.documents import Places
 
     Write = Callable[[bytes | memoryview], None]
-
-_REMOVALS_BYTES = 128 << 10  # bytes read at a time; adding the file names makes a block several times longer
 
 
 def join_pieces(task: Task) -> None:
@@ -44,7 +36,7 @@ def join_pieces(task: Task) -> None:
     The task's spans name the files of the pieces.
     """
     paths = [task.env.file(span.path) for span in task.spec.spans]
-    with task.removals() as write_removals:
+    with task.removals(are_final=True) as write_removals:
         reader = _PieceReader(task, write_removals)
         with task.records_file(task.arguments.numbers[0], lambda: reader.records) as write:
             join = _join_rows if isinstance(task.job.form, Columnar) else _join_lines
@@ -80,9 +72,11 @@ def _join_rows(task: Task, pieces: Iterable[Iterator[bytes | memoryview]], write
 class _PieceReader:
     """Demultiplexes the frames of pieces. ``records`` counts the records of all fully read pieces."""
 
-    def __init__(self, task: Task, write_removals: Write) -> None:
+    def __init__(self, task: Task, write_removals: Callable[[bytes, int], None]) -> None:
         self._task = task
         self._write_removals = write_removals
+        self._places = task.places()
+        self._incomplete_removal = b""
         self._buffer = memoryview(bytearray(BLOCK_BYTES))
         self._descriptors = [task.stack.enter_context(open_input(*source)) for source in task.arguments.inputs]
         self.records = 0
@@ -97,7 +91,8 @@ class _PieceReader:
                 case Kind.RANGES:
                     yield self._read_ranges(path, payload)
                 case Kind.REMOVALS:
-                    self._write_removals(payload)
+                    text, count, self._incomplete_removal = self._places.complete(self._incomplete_removal + payload)
+                    self._write_removals(text, count)
                 case Kind.SUMMARY:
                     with self._task.part(SUMMARY) as file:
                         file.write(payload)
@@ -145,58 +140,3 @@ class _BlockStream(io.RawIOBase):
         buffer[:size] = block[:size]
         self._rest = block[size:]
         return size
-
-
-def join_removals(task: Task) -> None:
-    """Runs the task that joins the tasks' removal lists into ``_removed.jsonl``.
-
-    The lists are either all in the job's directory or all in an object store.
-    """
-    lists = msgspec.msgpack.decode(task.sealed("removals"), type=list[tuple[bytes, int]])
-    if is_url(lists[0][0]):
-        blocks = _staged_blocks(lists, read_ahead_bytes(task.memory))
-    else:
-        blocks = local_blocks([checked_path(name, size, task.env) for name, size in lists])
-    task.result_fields["records_out"] = 0
-    for lines, count in removed_lines(blocks, task.places()):
-        task.output.write(lines)
-        task.result_fields["records_out"] += count
-        task.env.progress(0)
-
-
-def removed_lines(blocks: Iterable[bytes], places: Places) -> Iterator[tuple[bytes, int]]:
-    """Yields blocks of ``_removed.jsonl``, each with its line count.
-
-    ``blocks`` are the tasks' removal lists, which identify documents only by position. ``places`` translates positions
-    to files and rows.
-    """
-    rest = b""
-    for block in blocks:
-        lines, count, rest = places.complete(rest + block)
-        yield lines, count
-
-
-def local_blocks(paths: Iterable[bytes]) -> Iterator[bytes]:
-    """Yields the contents of local removal lists in blocks."""
-    for path in paths:
-        yield from pieces_of_part(path, piece_bytes=_REMOVALS_BYTES)
-
-
-def _staged_blocks(lists: Sequence[tuple[bytes, int]], window: int) -> Iterator[bytes]:
-    """Yields the contents of uploaded removal lists, given as (URL, size), reading up to ``window`` bytes ahead."""
-    from mrcore.storage.stores import access
-    from mrcore.storage.stores.object_reader import open_file
-    from mrcore.storage.stores.read_ahead import prefetching
-    from mrcore.storage.stores.request_threads import in_parallel
-
-    objects = []
-    for (url, size), staged in zip(lists, in_parallel(access.head, [url.decode() for url, _ in lists]), strict=True):
-        if staged is None or staged.size != size:
-            raise InputError(f"an uploaded list of removals is missing or has changed: {shown(url)}: run the job again")
-        objects.append(staged)
-        yield b""  # lets the task report progress
-    with prefetching([[(staged, 0, staged.size)] for staged in objects], window):
-        for staged in objects:
-            with open_file(staged) as file:
-                while block := file.read(_REMOVALS_BYTES):
-                    yield block

@@ -14,8 +14,10 @@ from mrcore.base import config
 from mrcore.base.notes import note
 from mrcore.corpus import names
 from mrcore.corpus.dataset_config import dataset_config
+from mrcore.corpus.removal_lists import BLOCK_BYTES, RemovalList, final_lines
+from mrcore.corpus.shared_file import SharedFile
 from mrcore.corpus.steps import Tokenize, Write
-from mrcore.corpus.task import NAMED, REMOVED, SUMMARY, Summary, summary_of
+from mrcore.corpus.task import NAMED, REMOVED, REMOVED_POSITIONS, SUMMARY, Summary, summary_of
 from mrcore.engine.parts import open_part
 from mrcore.engine.spec import PartWrite, TaskResult
 from mrcore.errors import OutputExistsError, UsageError, shown
@@ -26,7 +28,9 @@ from mrcore.formats.row_form import Columnar
 from mrcore.runtime.sinks.directory import DirectorySink
 from mrcore.runtime.stages.delivery import listed_parts
 from mrcore.runtime.stages.stage_outputs import remove_file
+from mrcore.storage.filesystem.files import sync_file, writing
 from mrcore.storage.inputs.remote_files import local_copy
+from mrcore.storage.intermediate.work_files import SHARED
 from mrcore.storage.outputs.manifest import DATASET_CONFIG, REPORTS
 from mrcore.storage.outputs.part_list import FolderPart
 from mrcore.storage.outputs.partfile import pieces_of_part
@@ -39,6 +43,8 @@ if TYPE_CHECKING:
     from mrcore.corpus.job import CorpusJob
     from mrcore.corpus.report import Report
     from mrcore.corpus.tables import Layout, TableWriter
+    from mrcore.engine.spec import FileRange
+    from mrcore.kernels.corpus.documents import Places
     from mrcore.runtime.stages.single_file import SingleFile
     from mrcore.runtime.stages.stage_steps import StageSteps
 
@@ -62,7 +68,8 @@ class Output:
         job: the job, which the driver replaces once it knows the types of a model's columns.
         report_sink: the sink for the reports.
         pieces: for each output file, the results of the tasks that wrote a piece of it.
-        removals: the tasks' removal lists, each as (task number, path or URL, size).
+        removals: the tasks' removal lists, unless they write ranges of the final file.
+        syncs_files: whether the tasks leave it to the driver to sync their files.
     """
 
     def __init__(
@@ -94,7 +101,9 @@ class Output:
         self._are_named_by_tasks = isinstance(end, Tokenize) or bool(end.partition_by)
         self._is_table = isinstance(job.form, Columnar) and not isinstance(end, Tokenize)
         self.pieces: dict[int, list[TaskResult]] = {}
-        self.removals: list[tuple[int, bytes, int]] = []
+        self.removals: list[RemovalList] = []
+        self.syncs_files = False
+        self._shared: dict[str, SharedFile] = {}  # by the kind under which tasks list their ranges
         self._stack = stack
         self._examples: dict[str, list[bytes]] = {}  # the files that make up each decontamination report
         self._records: dict[str, int] = {}  # record counts by file name
@@ -170,12 +179,33 @@ class Output:
                     self._report.add(msgspec.msgpack.decode(b"".join(pieces_of_part(copy)), type=Summary))
                 if self.is_single:
                     remove_file(path, self._steps.execution.disk)
-            elif part.folder == REMOVED:
-                self.removals.append((result.task, path, part.size))
+            elif part.offset is not None:
+                self._shared[part.folder].take(part)
+            elif part.folder in (REMOVED, REMOVED_POSITIONS):
+                lines = part.records if part.folder == REMOVED else None
+                self.removals.append(RemovalList(result.task, path, part.size, lines))
             elif self.is_single:
                 self._take_single(path, part)
             else:
+                if self.syncs_files:
+                    with writing(path):
+                        sync_file(path)
                 self._publish(self._name_of(part), path, part, result.uploaded)
+
+    def share_file(self, kind: str, sizes: Sequence[int]) -> list[FileRange]:
+        """Creates a file that local tasks fill with ranges of these sizes, and returns the ranges.
+
+        Args:
+            kind: ``REMOVED``, or the number of an output file.
+        """
+        path = self._steps.execution.work.file(f"{SHARED}{self._index}-{'removed' if kind == REMOVED else kind}")
+        self._shared[kind] = SharedFile(path, sizes, max(1, self._steps.sizing.workers))
+        return self._shared[kind].ranges
+
+    def publish_shared_files(self) -> None:
+        """Publishes the files of :meth:`share_file`, after all their ranges have been taken."""
+        for kind, file in self._shared.items():
+            self._publish(_REMOVED if kind == REMOVED else self.names[int(kind)], file.path, file.finish())
 
     def _name_of(self, part: FolderPart) -> str:
         """Returns the name of an output file, validating it if a task chose it (for partitions and token shards)."""
@@ -232,9 +262,13 @@ class Output:
             ((path, part),) = listed_parts(result)
         self._publish(_REMOVED, path, part, result.uploaded)
 
-    def write_removed(self, lines: Iterable[bytes]) -> None:
-        """Writes ``_removed.jsonl`` in the driver, without a join task."""
-        self._write_report(_REMOVED, lines)
+    def write_removed(self, places: Places) -> None:
+        """Concatenates the local lists in :attr:`removals` into ``_removed.jsonl``."""
+        blocks = (
+            final_lines(entry.lines, pieces_of_part(entry.path, piece_bytes=BLOCK_BYTES), places)
+            for entry in sorted(self.removals)
+        )
+        self._write_counted(_REMOVED, itertools.chain.from_iterable(blocks))
 
     def list_examples(self, contaminated: TaskResult, unchecked: TaskResult) -> None:
         """Records a decontamination step's lists of contaminated and unchecked examples."""
@@ -243,17 +277,20 @@ class Output:
 
     def _write_report(self, name: str, blocks: Iterable[bytes]) -> None:
         if self._has_reports:
-            self._write_file(name, blocks, counts_lines=True)
+            self._write_counted(name, ((block, block.count(b"\n")) for block in blocks))
 
-    def _write_file(self, name: str, blocks: Iterable[bytes], *, counts_lines: bool = False) -> None:
-        """Writes blocks to a temporary file and publishes it under ``name``."""
+    def _write_file(self, name: str, blocks: Iterable[bytes]) -> None:
+        self._write_counted(name, ((block, 0) for block in blocks))
+
+    def _write_counted(self, name: str, blocks: Iterable[tuple[bytes, int]]) -> None:
+        """Writes blocks, each with its number of records, to a temporary file and publishes it under ``name``."""
         path = self._steps.fresh_file(f"merged-{next(self._numbers)}")
-        lines = 0
+        records = 0
         with open_part(path, PartWrite(is_result=True), sync=True, disk=None) as file:
-            for block in blocks:
+            for block, count in blocks:
                 file.write(block)
-                lines += block.count(b"\n") if counts_lines else 0
-        self._publish(name, path, FolderPart(b"", "", lines, file.size, file.check))
+                records += count
+        self._publish(name, path, FolderPart(b"", "", records, file.size, file.check))
 
     def _publish(self, name: str, path: bytes, part: FolderPart, uploaded: int | None = None) -> None:
         """Passes a finished file to the report sink or the data sink, and counts its records and bytes."""
@@ -274,8 +311,8 @@ class Output:
             if name not in self._records:
                 self._write_empty(number)
         self._delivery.records = sum(self._records[name] for name in self.names)
-        if not self.job.mark and not self.removals:
-            self.write_removed([])
+        if not self.job.mark and _REMOVED not in self._records:
+            self._write_report(_REMOVED, [])
         for name, paths in self._examples.items():
             self._write_report(name, itertools.chain.from_iterable(map(pieces_of_part, paths)))
         self._write_report(_REPORT, [self._report.encode()])

@@ -46,7 +46,7 @@ from mrcore.formats.discovery.folders import columns_in
 from mrcore.formats.registry import ARROW_MEMORY
 from mrcore.formats.row_form import Columnar, JsonLines, TextLines
 from mrcore.kernels.corpus import contamination, dedup
-from mrcore.kernels.corpus.documents import FIELDS_MAX, SKIPPED, Documents
+from mrcore.kernels.corpus.documents import FIELDS_MAX, SKIPPED, Documents, Places
 from mrcore.kernels.strings.normalization import FORMS
 from mrcore.storage.inputs.mapped import changed, open_input, show_input
 
@@ -104,18 +104,26 @@ class Scan:
         elif isinstance(self._step, Classify | Score | Rewrite):
             reserved += self._step.reserved_bytes
         task.memory = max(TASK_MEMORY_MIN // 2, task.memory - reserved)
+        takes_any_bytes = task.job.takes_any_bytes and not self.source.skips  # skip_bad removes invalid lines
         self.batch = Documents(
             task.allocate,
             map(str.encode, self.names),
             isinstance(form, JsonLines),
             getattr(form, "keeps_last", False),
             task.arguments.first_task + task.spec.task,
-            takes_any_bytes=task.job.takes_any_bytes and not self.source.skips,  # skip_bad removes invalid lines
+            takes_any_bytes=takes_any_bytes,
         )
         self.span: Span
         self.reader: Any
         self.languages: list[bytes | None] | None = None
         self.counted: list[bytes | None] = []
+        # Lines that need no validation and that no step has edited are hashed where they are.
+        self._hashes_lines = (
+            isinstance(form, TextLines)
+            and takes_any_bytes
+            and self._step == Dedup(against_field=getattr(self._step, "against_field", ()))
+            and not any(step.rewrites for step in task.job.filters)
+        )
         self._attributor: Attributor | None = None
         self._start = 0
         self._skipped = 0
@@ -289,6 +297,9 @@ class Scan:
         batch = self.batch
         validates_records = self._is_first and (bool(job.filters) or job.shuffle is None) and not job.extracts
         needs_text = hasattr(self._step, "field") and task.function not in ("report", "scatter epochs")
+        if self._hashes_lines:
+            needs_text = False
+            validates_records = False
         for _ in self.reader.batches(task.env.progress):
             self._documents += batch.count
             self.languages = None
@@ -502,13 +513,21 @@ class Scan:
         minhash = (step.bands, step.rows, step.ngram, step.seed) if step.near else None
         is_longest = step.keep == "longest" and not self._is_reference
         form = FORMS.index(step.unicode_form) if step.unicode_form else -1
+        task = self.task
+        hashes = None
+        if not step.near:
+            buckets = range(task.arguments.numbers[0])
+            hashes = task.packed_writer([(FIRST + number, buckets) for number in range(task.arguments.partitions)])
         keys = dedup.Keys(
-            self.task.writer, OWN, FIRST, step.of, step.normalize, is_longest, self._is_reference, minhash, form
+            task.writer, OWN, FIRST, step.of, step.normalize, is_longest, self._is_reference, minhash, form, hashes
         )
         if step.rewrites and step.keep == "first":
             size = sum(span.stop - span.start for span in self.source.spans)
             keys.drop_repeats(self.task.allocate(min(_REPEAT_CACHE_MAX, self.task.memory // 8, 4096 + size // 4)))
         for _ in self.batches():
+            if self._hashes_lines:
+                keys.add_lines(self.batch)
+                continue
             ranks = self.column(step.ranked_by) if step.ranked_by and not self._is_reference else []
             for index, raw_value in enumerate(ranks):
                 try:
@@ -521,6 +540,7 @@ class Scan:
             groups = list(map(canonical, self.column(step.within))) if step.within else None
             for _ in self._selections() if self._is_joined else [None]:
                 keys.add(self.batch, ranks or None, groups)
+        task.result_fields["payload"] = keys.hashed_bytes
 
     def _add_examples(self, step: Decontaminate) -> int:
         """Writes the n-grams of the batch's examples, and returns the bytes that they will take in an index."""
@@ -571,21 +591,23 @@ class Scan:
 
             self._attributor = attribution.Attributor(self)
         lists_removals = not key and not task.is_stored and self._step.writes_reports
-        with task.removals() as write_removals:
+        knows_rows = bool(task.arguments.places) and task.piece is None
+        with task.removals(are_final=knows_rows) as write_removals:
             for number, batches in enumerate(self.spans()):
+                places = Places([(self._start, *task.arguments.places[number])]) if knows_rows else None
                 with contextlib.ExitStack() as stack:
                     counts = list[int]()
                     layout = getattr(self.reader, "layout", None)
                     if task.arguments.outputs:
                         writer = stack.enter_context(_writing(task, number, self.span.document, layout, counts))
                     for _ in batches:
-                        lines = batch.account(totals, self._groups_of_batch() if self._step.by else None)
+                        lines, count = batch.account(totals, self._groups_of_batch() if self._step.by else None, places)
                         if masks:
                             count_masked(batch, task.summary.counts)
                         if self._attributor is not None:
                             self._attributor.end_batch()
                         if lines and lists_removals:
-                            write_removals(lines)
+                            write_removals(lines, count)
                         if lines_in_ranges := self._write_ranges():
                             counts.append(lines_in_ranges)
                         elif task.arguments.outputs:

@@ -18,11 +18,12 @@ from mrcore.corpus.pieces import Kind, PieceWriter
 from mrcore.engine.parts import open_part
 from mrcore.engine.shuffle.merging import Limits, Merging
 from mrcore.engine.shuffle.reduce_input import DESCRIPTORS_KEPT
-from mrcore.engine.spec import CorpusTask, PartWrite, ShuffleWrite, TaskResult
+from mrcore.engine.spec import CorpusTask, FileRange, PartWrite, ShuffleWrite, TaskResult
 from mrcore.errors import CorruptionError, shown
 from mrcore.kernels.corpus.documents import Places, Records
 from mrcore.kernels.shuffle.buckets import BucketWriter
-from mrcore.storage.filesystem.files import reading
+from mrcore.kernels.shuffle.packed import PackedWriter
+from mrcore.storage.filesystem.files import deferred_syncs, reading
 from mrcore.storage.filesystem.mapping import map_read_only
 from mrcore.storage.filesystem.ownership import own_opener
 from mrcore.storage.filesystem.sealed import read_sealed
@@ -31,7 +32,7 @@ from mrcore.storage.intermediate.runfile import RunWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Sequence
     from typing import TypeVar
 
     from mrcore.engine.environment import TaskEnv
@@ -43,6 +44,7 @@ if TYPE_CHECKING:
     Totals = dict[tuple[bytes | None, bytes, bool], list[int]]
     Results = Sequence[TaskResult]
     Read = tuple[str, tuple[bytes, ...], int]  # an input of a task: (name, files, partition)
+    Write = Callable[[bytes | memoryview], None]
     T = TypeVar("T")
 
 LOG = 0
@@ -54,7 +56,8 @@ FIRST = 2
 partitions start at ``FIRST``.
 """
 # The kinds of files that a task's output can list.
-REMOVED = "removed"
+REMOVED = "removed lines"
+REMOVED_POSITIONS = "removed"  # see mrcore.corpus.removal_lists
 SUMMARY = "summary"
 NAMED = "/"  # a prefix, followed by the file's name in the output
 SUMMARY_BYTES_MAX = 4 << 10  # the limit inside a task result, which journals and coordinators store
@@ -82,6 +85,11 @@ class Arguments(msgspec.Struct, frozen=True, omit_defaults=True):
         epochs: for each source of a mix, its number of whole epochs and the cutoff hash of its partial epoch.
         names: the document ids of whole files, or the name of each input file's partitioned output.
         origins: for each input file, the source that the HTML report shows for documents without one.
+        places: for each file that the task reads, the rows before the task's first, and the file's name as JSON. It is
+            empty if those rows have not been counted.
+        ranges: by kind, the files of which the task writes a range instead of a file of its own.
+        reports_sizes: whether the driver needs the sizes of the duplicates in order to compute such ranges.
+        defers_sync: whether the driver syncs the output files, so that the worker can begin its next task.
     """
 
     job: CorpusJob
@@ -99,6 +107,10 @@ class Arguments(msgspec.Struct, frozen=True, omit_defaults=True):
     epochs: tuple[int, ...] = ()
     names: tuple[bytes, ...] = ()
     origins: dict[int, str] = {}
+    places: tuple[tuple[int, bytes], ...] = ()
+    ranges: dict[str, FileRange] = {}
+    reports_sizes: bool = False
+    defers_sync: bool = False
 
 
 class Summary(msgspec.Struct, omit_defaults=True):
@@ -173,11 +185,13 @@ class Task:
         self.result_fields: dict[str, Any] = {}
         self.is_stored = getattr(self.job.end, "is_stored", False)
         self.summary = Summary()
-        self._run: RunWriter
         self._writer: BucketWriter | None = None
+        self._packed_writer: PackedWriter | None = None
         self._allocated_bytes = 0
         self._peak = 0
         self._numbers = itertools.count()
+        if self.arguments.defers_sync:
+            stack.enter_context(deferred_syncs())
         if spec.code is None and self.reads.keys().isdisjoint(("model", "tokenizer")):
             self.model(None, lambda: None)  # evict the cached model, since this task needs its memory
         self.piece: PieceWriter | None = None
@@ -215,15 +229,21 @@ class Task:
         """Returns the sorted records of an input."""
         files, default_partition = self.reads[name]
         partition = default_partition if partition is None else partition
+        return self.records_in([self.env.run_file(file, partition) for file in files], partition, stack or self.stack)
+
+    def records_in(self, paths: Sequence[bytes], partition: int, stack: contextlib.ExitStack) -> Records:
+        """Returns the sorted records of a partition of run files, which stay open until ``stack`` closes."""
         count = len(self.reads)
         free_descriptors = resources.descriptors() - len(resources.open_files()) - DESCRIPTORS_KEPT
         limits = Limits(max(2 << 20, self.memory // _RUNS_SHARE // count), max(2, free_descriptors // count))
         merging = _Merging([], limits, self.env.output, kind="buckets", disk=self.env.disk, numbers=self._numbers)
         merging.progress = self.env.progress
-        (stack or self.stack).enter_context(merging).add(
-            [self.env.run_file(file, partition) for file in files], partition
-        )
+        stack.enter_context(merging).add(paths, partition)
         return Records(merging.sorted_buckets())
+
+    def temporary_path(self) -> bytes:
+        """Returns an unused path for a temporary file, which is removed with the output of a failed attempt."""
+        return b"%s.merge-%d" % (self.env.output, next(self._numbers))
 
     def mapped(self, name: str) -> mmap.mmap:
         """Returns a read-only memory map of an input that is a single file."""
@@ -240,27 +260,37 @@ class Task:
         """Returns the table that maps the document positions of earlier passes to files and rows."""
         return Places(msgspec.msgpack.decode(self.sealed("places")))
 
+    @functools.cached_property
+    def _run(self) -> RunWriter:
+        """The output of a task that writes a run file."""
+        target = self.spec.target
+        assert isinstance(target, ShuffleWrite)
+        sync = self.spec.sync
+        disk = self.env.disk
+        run = RunWriter(
+            self.env.output, target.partitions, kind="buckets", sync=sync, disk=disk, compress=target.compress
+        )
+        return self.stack.enter_context(run)
+
+    @property
+    def _writer_bytes(self) -> int:
+        """The memory of a shuffle writer. A packed writer shares it with the other one."""
+        return min(self.memory // _WRITER_SHARE // (1 + (self._packed_writer is not None)), self.arguments.run_bytes)
+
     @property
     def writer(self) -> BucketWriter:
-        """The writer of a task whose output is a run file, created on first use."""
+        """The writer of the run file's single records, created on first use."""
         if self._writer is None:
-            spec = self.spec
-            target = self.spec.target
-            assert isinstance(target, ShuffleWrite)
-            self._run = self.stack.enter_context(
-                RunWriter(
-                    self.env.output,
-                    target.partitions,
-                    kind="buckets",
-                    sync=spec.sync,
-                    disk=self.env.disk,
-                    compress=target.compress,
-                )
-            )
-            memory = min(self.memory // _WRITER_SHARE, self.arguments.run_bytes)
-            self._writer = self.env.take(BucketWriter, (target.partitions, memory))
+            self._writer = self.env.take(BucketWriter, (self._run.partitions, self._writer_bytes))
             self._writer.begin(self._run)
         return self._writer
+
+    def packed_writer(self, partitions: Iterable[tuple[int, range]]) -> PackedWriter:
+        """Returns a writer of packed records for some partitions of the run file. Call it before using ``writer``."""
+        assert self._writer is None and self._packed_writer is None
+        memory = min(self.memory // _WRITER_SHARE // 2, self.arguments.run_bytes)
+        self._packed_writer = PackedWriter(self._run, partitions, memory)
+        return self._packed_writer
 
     @functools.cached_property
     def output(self) -> Part:
@@ -276,17 +306,28 @@ class Task:
         """Opens a new output file, and on exit adds it to the list of files that is this task's output.
 
         Args:
-            kind: ``REMOVED``, ``SUMMARY``, the number of the stage's file, or ``NAMED`` and a name.
+            kind: that of a removal list, ``SUMMARY``, the number of the stage's file, or ``NAMED`` and a name.
             count: returns the number of its records.
         """
         files = cast("ListPart", self.output)
-        disk = self.env.disk if getattr(self.job.end, "single", False) and kind != REMOVED else None
+        is_removal_list = kind in (REMOVED, REMOVED_POSITIONS)
+        disk = self.env.disk if getattr(self.job.end, "single", False) and not is_removal_list else None
         with files.open_file(PartWrite(), disk) as file:
             yield file
         files.list_file(file, kind, count())
 
     @contextlib.contextmanager
-    def records_file(self, number: int, count: Callable[[], int]) -> Iterator[Callable[[bytes | memoryview], None]]:
+    def _listed(self, kind: str, count: Callable[[], int]) -> Iterator[Write]:
+        """Yields the function that writes the task's range of a file of this kind, or else a file of its own."""
+        if (into := self.arguments.ranges.get(kind)) is not None:
+            with cast("ListPart", self.output).open_range(into, kind, count) as write:
+                yield write
+        else:
+            with self.part(kind, count) as file:
+                yield file.write
+
+    @contextlib.contextmanager
+    def records_file(self, number: int, count: Callable[[], int]) -> Iterator[Write]:
         """Yields the function that writes this task's records for the stage's output file ``number``.
 
         ``count`` is called afterwards and returns the number of records written.
@@ -299,18 +340,30 @@ class Task:
             yield self.output.write
             self.summary.pieces.append((number, self.output.size - start))
         else:
-            with self.part(str(number), count) as file:
-                yield file.write
+            with self._listed(str(number), count) as write:
+                yield write
 
     @contextlib.contextmanager
-    def removals(self) -> Iterator[Callable[[bytes | memoryview], None]]:
-        """Yields the write function for the removal list. The file is created on the first call."""
-        if self.piece is not None:
-            yield functools.partial(self.piece.write_blocks, Kind.REMOVALS)
+    def removals(self, *, are_final: bool) -> Iterator[Callable[[bytes, int], None]]:
+        """Yields the function that adds lines, with their number, to the removal list. The first call creates the file.
+
+        Args:
+            are_final: whether the lines name files and rows. Otherwise, and always in a piece, they have positions.
+        """
+        if (piece := self.piece) is not None:
+            yield lambda text, _: piece.write_blocks(Kind.REMOVALS, text)
             return
+        lines = 0
         with contextlib.ExitStack() as stack:
-            file = functools.cache(lambda: stack.enter_context(self.part(REMOVED)))
-            yield lambda lines: file().write(lines)
+            kind = REMOVED if are_final else REMOVED_POSITIONS
+            open_list = functools.cache(lambda: stack.enter_context(self._listed(kind, lambda: lines)))
+
+            def write(text: bytes, count: int) -> None:
+                nonlocal lines
+                open_list()(text)
+                lines += count
+
+            yield write
 
     def list_summary(self) -> None:
         """Moves the summary into the output if it is too large for a task result, as happens with many groups."""
@@ -324,19 +377,31 @@ class Task:
                 file.write(encoded)
         self.summary = Summary()
 
+    def _finish_shuffle(self) -> None:
+        """Writes the records that the shuffle writers have buffered, and counts them."""
+        writers: list[BucketWriter | PackedWriter] = []
+        if self._packed_writer is not None:
+            self._packed_writer.flush()
+            writers.append(self._packed_writer)
+        if self._writer is not None:
+            self._writer.finish()
+            writers.append(self._writer)
+            self.env.give(self._writer)
+        self.result_fields["records_out"] = sum(writer.records for writer in writers)
+        self.result_fields["spills"] = sum(writer.spills for writer in writers)
+        self._peak += sum(writer.memory_peak for writer in writers)
+
     def finish(self) -> TaskResult:
         """Completes the output and returns the task's result."""
         if self.piece is not None:
             self.piece.close()
         if isinstance(self.spec.target, ShuffleWrite):
-            (writer := self.writer).finish()
-            self.result_fields |= {"records_out": writer.records, "spills": writer.spills}
-            self._peak += writer.memory_peak
-            self.env.give(writer)
+            self._finish_shuffle()
         if self.summary != Summary():
             self.result_fields["summary"] = msgspec.msgpack.encode(self.summary)
         file = self.output if isinstance(self.spec.target, PartWrite) else self._run
         self.stack.close()
         result = TaskResult(self.spec.task, self.env.output, 0, file.size, 0, 0, file.check)
         self._writer = None
+        self._packed_writer = None
         return msgspec.structs.replace(result, memory=self._peak, **self.result_fields)

@@ -9,14 +9,20 @@ import contextlib
 import itertools
 import os
 
+from xxhash import xxh3_64
+
 from mrcore.engine.parts import Part, open_part
 from mrcore.storage.outputs.part_list import FolderPart, encode_list, listed_part_path, part_name
 from mrcore.storage.outputs.partfile import PartWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from mrcore.engine.spec import PartWrite
+    from collections.abc import Callable, Iterator
+
+    from mrcore.engine.spec import FileRange, PartWrite
     from mrcore.storage.intermediate.budget import DiskBudget
+
+    Write = Callable[[bytes | memoryview], None]
 
 
 class ListPart(Part):
@@ -35,6 +41,25 @@ class ListPart(Part):
         """Adds a completed file to the list. ``folder`` is the output directory in which the driver must place it."""
         self._listed.append(FolderPart(os.path.basename(file.path), folder, records, file.size, file.check))
 
+    @contextlib.contextmanager
+    def open_range(self, into: FileRange, folder: str, count: Callable[[], int]) -> Iterator[Write]:
+        """Yields the function that fills a range of a file in the work directory, and then lists that range.
+
+        ``count`` is called afterwards and returns the number of records.
+        """
+        from mrcore.engine.parts.range_writer import RangeWriter
+
+        check = xxh3_64()
+
+        def write(data: bytes | memoryview) -> None:
+            check.update(data)
+            file.write(data)
+
+        with RangeWriter(into) as file:
+            yield write
+        name = os.path.basename(into.path)
+        self._listed.append(FolderPart(name, folder, count(), file.size, check.hexdigest(), into.offset))
+
     def _finish(self) -> None:
         file = self._opened.enter_context(PartWriter(self.path, sync=self._sync))
         self._file = file
@@ -43,5 +68,6 @@ class ListPart(Part):
     def _remove_on_error(self, kind: type[BaseException] | None, *error: object) -> None:
         if kind is not None:
             for part in self._listed:
-                with contextlib.suppress(FileNotFoundError):
-                    os.unlink(listed_part_path(self.path, part))
+                if part.offset is None:
+                    with contextlib.suppress(FileNotFoundError):
+                        os.unlink(listed_part_path(self.path, part))

@@ -1,4 +1,6 @@
-"""The steps of exact and near deduplication; :mod:`mrcore.stages.corpus.driver` describes their records.
+"""Hashes documents, and finds near duplicates; :mod:`mrcore.stages.corpus.driver` describes the records.
+
+:mod:`mrcore.kernels.corpus.exact_dedup` finds exact duplicates.
 
 A function that takes :class:`mrcore.kernels.corpus.documents.Records` consumes them, and returns a tuple of counts.
 
@@ -7,6 +9,7 @@ that must not depend on the splits. A reference document has one hash or signatu
 with the same position. Shingle hashes have 64 bits, because with 32, ten million texts of under five words would have
 about ten thousand false duplicates.
 """
+cimport cython
 from libc.string cimport memcpy, memset
 
 from mrcore.errors import CorruptionError
@@ -14,11 +17,14 @@ from mrcore.kernels.base cimport _c
 from mrcore.kernels.base._c cimport mr_hash128, mr_string, uint8_t, uint16_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Scratch
 from mrcore.kernels.corpus.documents cimport *
+from mrcore.kernels.corpus.exact_dedup cimport DETAIL_MAX, TAIL_BIT, HashRecord, Tail
 from mrcore.kernels.shuffle.buckets cimport BucketWriter
+from mrcore.kernels.shuffle.packed cimport PackedWriter, add_record
 from mrcore.kernels.strings.normalization cimport MR_NORMALIZE_NO_ROOM, mr_normal_form, mr_normalize, mr_normalize_check
 
 cdef extern from "base/mr_bytes.h" nogil:
     void mr_bytes_prefetch(const void *at)
+    void mr_bytes_copy(uint8_t *to, const uint8_t *source, size_t size)
 
 cdef enum:
     BUCKET_MAX = 64  # maximum kept documents per MinHash bucket that later documents are compared with
@@ -27,6 +33,7 @@ cdef enum:
 UNITS = ("documents", "lines", "paragraphs")
 
 
+@cython.final
 cdef class Keys:
     """Writes the shuffle records for deduplication: the hashes or the MinHash bands of documents.
 
@@ -34,15 +41,21 @@ cdef class Keys:
 
     Args:
         own: the partition for this task's signatures, and for the repeated lines that it detects locally.
-        first: the first of the partitions over which hashes and bands are spread.
+        first: the first of the partitions over which bands are spread.
         longest: whether longer texts rank first.
         is_kept: whether these documents rank before all others, and are never removed.
         minhash: ``(bands, rows, words per shingle, seed)``, or None for exact deduplication.
         unicode_form: the normalization form in which texts are compared, as an index in
             :data:`mrcore.kernels.strings.normalization.FORMS`, or -1 for none.
+        hashes: for exact deduplication, the writer over whose buckets the hashes are spread.
+
+    Attributes:
+        hashed_bytes: the size of the records of the documents whose hashes were written.
     """
 
     cdef BucketWriter to
+    cdef PackedWriter hashes
+    cdef readonly uint64_t hashed_bytes
     cdef Scratch value
     cdef mr_minhash minhash
     cdef uint8_t[::1] cache
@@ -55,7 +68,10 @@ cdef class Keys:
     cdef Arena normalized
 
     def __init__(self, BucketWriter to not None, uint32_t own, uint32_t first, str unit, bint normalizes, bint longest,
-                 bint is_kept, tuple minhash, int unicode_form=-1):
+                 bint is_kept, tuple minhash, int unicode_form=-1, PackedWriter hashes=None):
+        if minhash is None and (hashes is None or not hashes.bucket_count):
+            raise ValueError("exact deduplication needs buckets for its hashes")
+        self.hashes = hashes
         self.unicode_form = unicode_form
         self.to = to
         self.own = own
@@ -97,9 +113,9 @@ cdef class Keys:
         self.key[16] = not self.is_kept
         if self.unicode_form >= 0 and self.normalized is None:
             self.normalized = Arena(batch.texts.allocate)
-        for index in range(batch.count):
-            if batch.reasons[index] is not None:
-                continue
+        cdef uint16_t[ROWS] indexes
+        cdef size_t count = batch.select(True, indexes)
+        for index in indexes[:count]:
             rank_size = 1
             if ranks is not None:
                 encoded = ranks[index]
@@ -116,6 +132,19 @@ cdef class Keys:
             else:
                 self.hash(batch, index, rank_size, salt)
 
+    def add_lines(self, Documents batch not None):
+        """Writes the hash records of kept lines of plain text as they were read, without ranks, groups or ids."""
+        cdef uint16_t[ROWS] indexes
+        cdef size_t count = batch.select(True, indexes)
+        cdef size_t index
+        cdef Row *row
+        if self.hashes is None or batch.is_json or (count and batch.rows[0].line == NULL):
+            raise ValueError("only exact deduplication of plain text can hash lines without decoding them")
+        for index in indexes[:count]:
+            row = batch.rows + index
+            self.hashed_bytes += row.size
+            self.send(batch.shingles.hash(row.line, text_size(row)), row.position, row.size, mr_string(NULL, 0), 1)
+
     cdef int normalize(self, mr_string *text) except -1:
         """Points ``text`` to its Unicode normalization. If that differs, it is valid until the next call."""
         cdef mr_normal_form form = <mr_normal_form>self.unicode_form
@@ -131,38 +160,42 @@ cdef class Keys:
         text[0] = mr_string(self.normalized.bytes, size)
         return 0
 
-    cdef mr_hash128 hash_of(self, Documents batch, mr_string text, uint64_t salt) noexcept:
+    cdef inline mr_hash128 hash_of(self, Documents batch, mr_string text, uint64_t salt) noexcept:
         """Returns the salted 128-bit hash of a text or, with ``normalizes``, of its normalized words."""
         cdef mr_hash128 hash = (mr_words_hash(batch.shingles, &batch.words, text.at, text.size) if self.normalizes
                                 else batch.shingles.hash(text.at, text.size))
         hash.low ^= salt
         return hash
 
-    cdef int send(self, mr_hash128 hash, uint32_t number, size_t rank_size) except -1:
-        """Writes a record keyed by hash and rank, with the line or paragraph ``number`` in its value.
+    cdef inline int send(self, mr_hash128 hash, uint64_t position, size_t detail, mr_string id,
+                         size_t rank_size) except -1:
+        """Writes a :class:`HashRecord`, with the rank that the caller has stored in ``self.key``."""
+        cdef size_t more = rank_size - 1 + id.size
+        cdef uint32_t has_tail = more > 0 or self.is_kept
+        cdef HashRecord *record = <HashRecord *>add_record(
+            self.hashes, scaled(hash.low << 32, self.hashes.bucket_count),
+            sizeof(HashRecord) + has_tail * (sizeof(Tail) + more))
+        record[0] = HashRecord(hash.low, hash.high, position, min(detail, <size_t>DETAIL_MAX) | has_tail << TAIL_BIT)
+        cdef Tail *tail = <Tail *>(record + 1)
+        if has_tail:
+            tail[0] = Tail(id.size, rank_size - 1, self.is_kept)
+            mr_bytes_copy(<uint8_t *>(tail + 1), self.key + 17, rank_size - 1)
+            mr_bytes_copy(<uint8_t *>(tail + 1) + rank_size - 1, id.at, id.size)
+        return 0
 
-        The caller has stored the rank in ``self.key``, and the document's position in ``self.value``.
-        """
-        put(self.key, hash.low)
-        put(self.key + 8, hash.high)
-        memcpy(self.value.bytes + 8, &number, 4)
-        return self.to.add_to(self.partition_of(hash.low), self.key, 16 + rank_size, self.value.bytes, self.value.used)
-
-    cdef int hash(self, Documents batch, size_t index, size_t rank_size, uint64_t salt) except -1:
+    cdef inline int hash(self, Documents batch, size_t index, size_t rank_size, uint64_t salt) except -1:
         """Writes the hash record of one document, or a record for each of its lines or paragraphs."""
-        cdef mr_string id = batch.id(index)
         cdef mr_string text = batch.text(index)
-        put(self.value.bytes, batch.rows[index].position)
-        self.value.used = 12
+        cdef Row *row = batch.rows + index
         if self.unit:
-            return self.hash_units(batch, text.at, text.at + text.size, rank_size, salt)
-        self.value.put(id.at, id.size)
+            return self.hash_units(batch, row.position, text.at, text.at + text.size, rank_size, salt)
         if self.unicode_form >= 0:
             self.normalize(&text)
-        return self.send(self.hash_of(batch, text, salt), 0, rank_size)
+        self.hashed_bytes += row.size
+        return self.send(self.hash_of(batch, text, salt), row.position, row.size, batch.id(index), rank_size)
 
-    cdef int hash_units(self, Documents batch, const uint8_t *cursor, const uint8_t *end, size_t rank_size,
-                        uint64_t salt) except -1:
+    cdef int hash_units(self, Documents batch, uint64_t position, const uint8_t *cursor, const uint8_t *end,
+                        size_t rank_size, uint64_t salt) except -1:
         """Writes a hash record for each line or paragraph of a document, in groups of 64.
 
         Repeats found in the task's cache are written as one bitmap per group instead. A document's first repeat still
@@ -198,9 +231,9 @@ cdef class Keys:
                         repeats += 1
                     slot[0] = hashes[index]
                 if not repeat_mask >> index:
-                    self.send(hashes[index], first_unit + index, rank_size)
+                    self.send(hashes[index], position, first_unit + index, mr_string(NULL, 0), rank_size)
             if repeat_mask:
-                memcpy(self.key, self.value.bytes, 8)
+                put(self.key, position)
                 put(self.key + 8, first_unit)
                 self.to.add_to(self.own, self.key, 16, <uint8_t *>&repeat_mask, 8)
             first_unit += 64
@@ -246,33 +279,6 @@ cdef int add_duplicate_verdict(BucketWriter to, uint64_t position, uint32_t numb
     if counts and kept_position >> TASK_SHIFT < to.buffer.partitions:
         add_verdict(to, kept_position >> TASK_SHIFT, kept_position, COPY, position, mr_string(NULL, 0), scratch)
     return add_verdict(to, position >> TASK_SHIFT, position, number, kept_position, id, scratch)
-
-
-def keep_first(Records hashes not None, BucketWriter to not None, bint counts):
-    """Keeps the first record of each hash, and writes a removal verdict for each of the others.
-
-    With ``counts``, each removal also adds a verdict that counts a copy of the kept document.
-    """
-    cdef Scratch id = Scratch()
-    cdef Scratch scratch = Scratch()
-    cdef uint64_t low, high, kept_position
-    cdef uint32_t number
-    hashes.expect(12)
-    while not hashes.is_over:
-        low = hashes.first
-        high = get(hashes.key.at + 8)
-        kept_position = get(hashes.value.at)
-        id.used = 0
-        id.put(hashes.value.at + 12, hashes.value.size - 12)
-        hashes.advance()
-        while not hashes.is_over and hashes.first == low and get(hashes.key.at + 8) == high:
-            # The rank starts with 0 for a document that is never removed.
-            if hashes.key.at[16]:
-                memcpy(&number, hashes.value.at + 8, 4)
-                add_duplicate_verdict(to, get(hashes.value.at), number, kept_position, mr_string(id.bytes, id.used),
-                                      counts, scratch)
-            hashes.advance()
-    return ()
 
 
 # ---- connected components

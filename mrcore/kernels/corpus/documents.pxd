@@ -1,13 +1,14 @@
+cimport cython
 from libc.string cimport memcpy
 
-from mrcore.kernels.base._c cimport int64_t, mr_hash128, mr_string, uint8_t, uint16_t, uint32_t, uint64_t
+from mrcore.kernels.base._c cimport int64_t, mr_hash128, mr_mask_fn, mr_string, uint8_t, uint16_t, uint32_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages, Scratch
 from mrcore.kernels.shuffle.buckets cimport BucketReader, BucketWriter
 
 
 cdef extern from "corpus/mr_document.h" nogil:
     enum:
-        MR_DOCUMENT_SLACK, MR_DOCUMENT_FIELDS, MR_DOCUMENT_NOT_UTF8
+        MR_DOCUMENT_SLACK, MR_DOCUMENT_FIELDS, MR_DOCUMENT_NOT_UTF8, MR_DOCUMENT_WINDOW
     ctypedef struct mr_document:
         mr_string *names
         uint32_t count
@@ -19,6 +20,7 @@ cdef extern from "corpus/mr_document.h" nogil:
         int parse(mr_document *document, const uint8_t *line)
         int is_utf8(const uint8_t *text, size_t size)
         size_t escape(const uint8_t *text, size_t size, uint8_t *out)
+    size_t mr_document_line_ends(mr_mask_fn find, const uint8_t *text, size_t size, uint16_t *ends)
     mr_string mr_document_next_unit(const uint8_t **at, const uint8_t *end, int paragraphs)
 
 cdef extern from "corpus/mr_shingles.h" nogil:
@@ -51,6 +53,7 @@ cdef extern from "<endian.h>" nogil:
     uint64_t htobe64(uint64_t number)
 
 cdef enum:
+    ROWS = 4096      # maximum documents in a batch
     TASK_SHIFT = 40  # a position is task number << TASK_SHIFT | line or row number within the task's input
     ID_MAX = 4096    # reports omit ids of more bytes than this
     COPY = -1        # the verdict number that counts a copy of a kept document instead of removing it
@@ -73,6 +76,11 @@ cdef inline uint64_t get(const uint8_t *data) noexcept nogil:
     cdef uint64_t number
     memcpy(&number, data, 8)
     return htobe64(number)
+
+
+cdef inline size_t text_size(const Row *row) noexcept nogil:
+    """Returns the size of a line of plain text without its LF or CRLF."""
+    return row.size - 1 - (row.size > 1 and row.line[row.size - 2] == c"\r")
 
 
 cdef inline uint32_t scaled(uint64_t hash, uint64_t count) noexcept nogil:
@@ -99,11 +107,23 @@ cdef class Records:
     cdef int expect(self, size_t value_least) except -1
 
 
+# The rows that one task has read from one file.
+cdef struct FileSpan:
+    uint64_t start  # the position of the first
+    uint64_t first_row  # its number in the file, counted from 1
+    mr_string head  # {"file":...,"row":
+
+
+@cython.final
 cdef class Places:
-    cdef list starts, spans
-    cdef uint64_t start, stop, shift
-    cdef bytes head
+    cdef list heads
+    cdef Scratch memory
+    cdef FileSpan *spans
+    cdef uint32_t *task_starts  # for each task, and after the last, the number of the spans of earlier tasks
+    cdef size_t tasks
+    cdef inline FileSpan *span_of(self, uint64_t position) except NULL
     cdef int put(self, Scratch out, uint64_t position) except -1
+    cdef size_t size_of(self, uint64_t position, size_t id_size) except 0
 
 
 cdef class Documents:
@@ -115,6 +135,7 @@ cdef class Documents:
     cdef mr_words words
     cdef const mr_document_path *path
     cdef const mr_shingles_path *shingles
+    cdef mr_mask_fn find_bytes
     cdef Row *rows
     cdef mr_string *values
     cdef int64_t *ends
@@ -129,6 +150,7 @@ cdef class Documents:
     cdef public dict columns
     cdef public list added
     cdef void begin(self, size_t count) except *
+    cdef Py_ssize_t select(self, bint are_kept, uint16_t *indexes) except -1
     cdef int check_texts(self) except -1
     cdef mr_string text(self, size_t index) noexcept
     cdef mr_string value(self, size_t index, size_t field) except *
@@ -137,8 +159,10 @@ cdef class Documents:
     cdef int emit_text(self, write, size_t index) except -1
     cdef int emit_line(self, write, size_t index, bint is_edited, bytes members) except -1
     cdef int flush(self, write) except -1
+    cdef Py_ssize_t write_unchanged(self, write) except -1
 
 
+cdef int put_id(Scratch out, mr_string id) except -1
 cdef int send_pieces(BucketWriter to, uint32_t partition, mr_string key, const uint8_t *data, size_t size) except -1
 cdef int add_verdict(BucketWriter to, uint32_t partition, uint64_t position, int64_t number, uint64_t cause,
                      mr_string id, Scratch scratch, bytes more=*) except -1

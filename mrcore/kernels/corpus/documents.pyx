@@ -5,12 +5,16 @@
 The JSON parser for tables is not used here, because it indexes each line, limits its size and rejects lone surrogates.
 The document parser (``csrc/corpus/mr_document.h``) decodes the text as it scans.
 """
+cimport cython
+from cpython.list cimport PyList_GET_ITEM
+from cpython.object cimport PyObject
 from libc.string cimport memchr, memcmp, memmove
 from posix.unistd cimport pread
 
 from mrcore.errors import CorruptionError
 from mrcore.kernels.base cimport _c
 from mrcore.kernels.base.cpu cimport dispatch
+from mrcore.kernels.base.memory cimport reserve_scratch
 from mrcore.kernels.shuffle._c cimport mr_bucket_sorter, mr_buckets_value
 from mrcore.kernels.values._c cimport mr_float64_format, mr_int64_format
 
@@ -20,7 +24,6 @@ cdef extern from "base/mr_bytes.h" nogil:
 
 cdef enum:
     PREFETCH_DISTANCE = 8  # in records; sorted records are scattered over their buffer
-    ROWS = 4096  # maximum documents in a batch
     RULE_OFFSET = 9  # where the rule's name starts in a reason, after ,"rule":"
     PIECE = 32 << 10  # bytes per chunk when a long text is escaped or shuffled; also the smallest Arena
     OUT_BYTES = 128 << 10  # output is buffered into writes of about this size
@@ -170,37 +173,77 @@ cdef int put_number(Scratch out, double number, bint is_whole=True) except -1:
     return 0
 
 
+cdef inline size_t digit_count(uint64_t number) noexcept:
+    """Returns the length of a number in decimal."""
+    cdef size_t digits = 0
+    while number >= 100_000_000:
+        number //= 100_000_000
+        digits += 8
+    return (digits + 1 + (number >= 10) + (number >= 100) + (number >= 1000) + (number >= 10_000)
+            + (number >= 100_000) + (number >= 1_000_000) + (number >= 10_000_000))
+
+
+cdef int put_id(Scratch out, mr_string id) except -1:
+    """Appends the JSON member of a document's id, unless the id is empty."""
+    if id.size:
+        put_short(out, b',"id":', 6)
+        put_short(out, id.at, id.size)
+    return 0
+
+
+@cython.final
 cdef class Places:
     """Translates document positions to file names and row numbers for reports.
 
     Each span is a triple: its first position, the number of rows before it in its file, and the file's name as JSON.
+    The spans must ascend.
     """
 
     def __init__(self, spans):
-        self.spans = [(start, rows_before + 1, b'{"file":%b,"row":' % name) for start, rows_before, name in spans]
-        self.starts = [span[0] for span in self.spans]
+        cdef size_t index, task
+        cdef bytes head
+        spans = list(spans)
+        if any([earlier[0] > later[0] for earlier, later in zip(spans, spans[1:])]):
+            raise ValueError("the spans of files do not ascend")
+        self.heads = [b'{"file":%b,"row":' % name for _, _, name in spans]
+        self.tasks = (<uint64_t>spans[-1][0] >> TASK_SHIFT) + 1 if spans else 0
+        self.memory = Scratch()
+        self.memory.reserve(len(spans) * sizeof(FileSpan) + (self.tasks + 1) * sizeof(uint32_t))
+        self.spans = <FileSpan *>self.memory.bytes
+        self.task_starts = <uint32_t *>(self.spans + <size_t>len(spans))
+        for index, (start, rows_before, _) in enumerate(spans):
+            head = self.heads[index]
+            self.spans[index] = FileSpan(start, rows_before + 1, mr_string(head, len(head)))
+        index = 0
+        for task in range(self.tasks + 1):
+            while index < len(self.heads) and self.spans[index].start >> TASK_SHIFT < task:
+                index += 1
+            self.task_starts[task] = index
+
+    cdef inline FileSpan *span_of(self, uint64_t position) except NULL:
+        """Returns the span of a position, by binary search among the spans of its task."""
+        cdef size_t task = position >> TASK_SHIFT
+        if task >= self.tasks or self.task_starts[task] == self.task_starts[task + 1]:
+            raise IndexError(f"cannot find the file of document position {position}: its task has no file spans")
+        cdef FileSpan *span = self.spans + self.task_starts[task]
+        cdef size_t count = self.task_starts[task + 1] - self.task_starts[task]
+        while count > 1:
+            span += (span[count >> 1].start <= position) * (count >> 1)
+            count -= count >> 1
+        return span
 
     cdef int put(self, Scratch out, uint64_t position) except -1:
         """Appends ``{"file":...,"row":...`` for a position, leaving the JSON object open."""
-        cdef Py_ssize_t low = 0
-        cdef Py_ssize_t high = len(self.starts)
-        cdef Py_ssize_t middle
-        # Find the position's span by binary search, unless it is the span of the previous call.
-        if not self.start <= position < self.stop:
-            if not high:
-                raise IndexError(
-                    f"cannot find the file of document position {position}: there are no file spans"
-                )
-            while high - low > 1:  # the kept duplicate can be in any file, so this runs for most removals
-                middle = (low + high) >> 1
-                if <uint64_t>self.starts[middle] <= position:
-                    low = middle
-                else:
-                    high = middle
-            self.start, self.shift, self.head = <tuple>self.spans[low]
-            self.stop = <uint64_t>self.starts[high] if high < len(self.starts) else <uint64_t>-1
-        put_bytes(out, self.head)
-        return put_number(out, position - self.start + self.shift)
+        cdef FileSpan *span = self.span_of(position)
+        cdef uint8_t *cursor = reserve_scratch(out, span.head.size + 64)
+        mr_bytes_copy(cursor, span.head.at, span.head.size)
+        out.used += span.head.size + mr_int64_format(position - span.start + span.first_row, cursor + span.head.size)
+        return 0
+
+    cdef size_t size_of(self, uint64_t position, size_t id_size) except 0:
+        """Returns how many bytes :meth:`put` and :func:`put_id` append for a document."""
+        cdef FileSpan *span = self.span_of(position)
+        return span.head.size + digit_count(position - span.start + span.first_row) + (6 + id_size if id_size else 0)
 
     def head_of(self, uint64_t position):
         """Returns the unclosed JSON object ``{"file":...,"row":...`` for a position."""
@@ -209,7 +252,7 @@ cdef class Places:
         return out.bytes[:out.used]
 
     def complete(self, bytes listed not None):
-        """Converts the output of :meth:`Documents.account` to JSON lines, replacing positions with file and row.
+        """Converts the lines that :meth:`Documents.account` has listed without places to JSON lines.
 
         Returns the lines, their number, and the bytes of an incomplete last line.
         """
@@ -247,9 +290,7 @@ cdef int add_verdict(BucketWriter to, uint32_t partition, uint64_t position, int
     scratch.reserve(8)
     put(scratch.bytes, cause)
     scratch.used = 8
-    if id.size:
-        put_bytes(scratch, b',"id":')
-        scratch.put(id.at, id.size)
+    put_id(scratch, id)
     put_bytes(scratch, b"}")
     put_bytes(scratch, more)
     return to.add_to(partition, key, 16, scratch.bytes, scratch.used)
@@ -298,6 +339,7 @@ cdef class Documents:
         self.ends = &ends[0]
         self.path = <mr_document_path *>dispatch().document
         self.shingles = <mr_shingles_path *>dispatch().shingles
+        self.find_bytes = dispatch().mask
         self.is_json = is_json
         self.takes_any_bytes = takes_any_bytes
         self.parser.keeps_last = keeps_last
@@ -321,22 +363,37 @@ cdef class Documents:
         input get a position, but are not documents.
         """
         cdef size_t count = 0
-        cdef const uint8_t *line
-        cdef const uint8_t *newline
+        cdef size_t window = at
+        cdef size_t size
+        cdef size_t found = 0
+        cdef size_t taken = 0
+        cdef uint16_t[MR_DOCUMENT_WINDOW + 4] ends
+        cdef size_t ends_base = 0
+        cdef uint64_t position = self.position
+        cdef bint is_json = self.is_json
+        cdef const uint8_t *text = self.raw.bytes
         cdef const uint8_t *content
         end = min(end, self.raw.room)
-        while at < min(stop, end) and count < ROWS:
-            content = self.raw.bytes + at
-            line = content
-            newline = <const uint8_t *>memchr(line, b"\n", end - at)
-            if newline == NULL:
-                break
-            while content[0] in b" \t\r":
+        while at < stop and count < ROWS:
+            if taken == found:
+                if window >= end:
+                    break
+                size = min(end - window, <size_t>MR_DOCUMENT_WINDOW)
+                found = mr_document_line_ends(self.find_bytes, text + window, size, ends)
+                taken = 0
+                ends_base = window
+                window += size
+                continue
+            size = ends_base + ends[taken] - at
+            taken += 1
+            self.rows[count] = Row(text + at, size, position, base + at, not is_json)
+            content = text + at
+            while is_json and content[0] in b" \t\r":
                 content += 1
-            self.rows[count] = Row(line, newline + 1 - line, self.position, base + at, not self.is_json)
-            count += content < newline or not self.is_json
-            at += newline + 1 - line
-            self.position += 1
+            count += not is_json or content[0] != b"\n"
+            at += size
+            position += 1
+        self.position = position
         self.begin(count)
         return at
 
@@ -406,7 +463,7 @@ cdef class Documents:
                 fault = self.path.parse(&self.parser, row.line)
                 row.is_parsed = True
             elif self.reasons[index] is None and field >= 0:
-                self.parser.size = row.size - 1 - (row.size > 1 and row.line[row.size - 2] == b"\r")
+                self.parser.size = text_size(row)
                 memcpy(self.texts.bytes + used, row.line, self.parser.size)
                 fault = 0 if is_valid or self.path.is_utf8(row.line, self.parser.size) else MR_DOCUMENT_NOT_UTF8
             if fault:
@@ -477,6 +534,20 @@ cdef class Documents:
     def forget_texts(self):
         """Invalidates the decoded texts, so that the next step that needs a field decodes it again."""
         self.field = -2
+
+    cdef Py_ssize_t select(self, bint are_kept, uint16_t *indexes) except -1:
+        """Stores the indexes of the kept documents, or of the others, and returns their number.
+
+        It has no branch, because a loop that tests each document mispredicts it whenever removals are frequent.
+        """
+        cdef size_t index, count = 0
+        cdef list reasons = self.reasons
+        if len(reasons) != self.count:
+            raise ValueError(f"the batch has {self.count} documents, but {len(reasons)} reasons")
+        for index in range(self.count):
+            indexes[count] = index
+            count += (PyList_GET_ITEM(reasons, index) == <PyObject *>None) == are_kept
+        return count
 
     cdef int check_texts(self) except -1:
         if self.field < 0:
@@ -699,48 +770,56 @@ cdef class Documents:
 
     # ---- output
 
-    def account(self, dict totals not None, list groups):
-        """Adds the batch to the report's totals, and returns a report line for each removal or edit.
+    def account(self, dict totals not None, list groups, Places places=None):
+        """Adds the batch to the report's totals, and returns a report line for each removal or edit, and their number.
 
         ``totals`` maps ``(group, rule, is_kept)`` to ``[documents, bytes]``. The empty rule counts all kept documents.
-        Each line starts with an 8-byte position, which :meth:`Places.complete` converts to JSON.
+        Without ``places``, each line starts with an 8-byte position, which :meth:`Places.complete` converts to JSON.
         """
-        cdef size_t index
+        cdef size_t index, number
+        cdef size_t lines = 0
         cdef size_t kept_count = 0
         cdef size_t kept_bytes = 0
-        cdef uint8_t[8] position
-        cdef mr_string id
+        cdef uint16_t[ROWS] indexes
+        cdef size_t count = self.select(True, indexes)
+        cdef bint may_have_ids = self.is_json or len(self.columns)
+        cdef mr_string id = mr_string(NULL, 0)
         cdef bytes entry
         cdef bytes reason
         cdef RemovalCounter removals = RemovalCounter(totals)
         self.out.used = 0
         self.out.reserve(0)
-        for index in range(self.count):
-            reason = self.reasons[index]
-            group = None if groups is None else groups[index]
-            if reason is None:
-                kept_count = kept_count + 1
-                kept_bytes = kept_bytes + self.rows[index].size
-            # Add the kept documents once per run of the same group.
-            if kept_count and (index + 1 == self.count or (groups is not None and groups[index + 1] is not group)):
-                add_to(totals, (group, b"", True), kept_count, kept_bytes)
+        # Add the kept documents once per run of the same group.
+        for number in range(count):
+            index = indexes[number]
+            kept_count += 1
+            kept_bytes += self.rows[index].size
+            if number + 1 == count or (groups is not None and groups[indexes[number + 1]] is not groups[index]):
+                add_to(totals, (None if groups is None else groups[index], b"", True), kept_count, kept_bytes)
                 kept_count = 0
                 kept_bytes = 0
-            # Report only removed and edited documents. Malformed records have an empty reason.
-            if not (reason or (reason is None and len(self.edits) > 0 and index in self.edits)):
+        # Report only removed and edited documents. Malformed records have an empty reason.
+        cdef bint has_edits = len(self.edits) > 0
+        count = self.count if has_edits else self.select(False, indexes)
+        for number in range(count):
+            index = number if has_edits else indexes[number]
+            reason = self.reasons[index]
+            if not (reason or (reason is None and index in self.edits)):
                 continue
-            id = self.id(index)
-            put(position, self.rows[index].position)
-            for entry in (reason,) if reason else self.edits[index]:
-                removals.add(group, entry, reason is None, self.rows[index].size)
-                put_short(self.out, position, 8)
-                if id.size:
-                    put_bytes(self.out, b',"id":')
-                    self.out.put(id.at, id.size)
-                put_bytes(self.out, entry)
-                put_bytes(self.out, b"}\n" if reason else b',"partial":true}\n')
+            if may_have_ids:
+                id = self.id(index)
+            group = None if groups is None else groups[index]
+            if reason is not None:
+                removals.add(group, reason, False, self.rows[index].size)
+                put_removal(self.out, places, self.rows[index].position, id, reason, b"}\n")
+                lines += 1
+                continue
+            for entry in self.edits[index]:
+                removals.add(group, entry, True, self.rows[index].size)
+                put_removal(self.out, places, self.rows[index].position, id, entry, b',"partial":true}\n')
+                lines += 1
         removals.flush()
-        return self.out.bytes[:self.out.used]
+        return self.out.bytes[:self.out.used], lines
 
     cdef int emit(self, write, const uint8_t *data, size_t size) except -1:
         """Appends bytes to the output buffer, flushing it when full. Large data goes to ``write`` without a copy."""
@@ -807,6 +886,8 @@ cdef class Documents:
         cdef bint is_edited
         cdef mr_string line
         self.out.used = 0
+        if marks is None and self.added is None and not self.edits and not start and stop >= self.count:
+            return self.write_unchanged(write)
         for index in range(start, min(stop, self.count)):
             if marks is None:
                 if self.reasons[index] is not None:
@@ -826,6 +907,24 @@ cdef class Documents:
                 put_bytes(self.out, b"\r\n" if line.size > 1 and line.at[line.size - 2] == ord("\r") else b"\n")
             else:
                 self.emit(write, self.rows[index].line, self.rows[index].size)
+        self.flush(write)
+        return count
+
+    cdef Py_ssize_t write_unchanged(self, write) except -1:
+        """Writes the lines of the kept documents as they were read, adjacent ones together. Returns their number."""
+        cdef uint16_t[ROWS] indexes
+        cdef size_t count = self.select(True, indexes)
+        cdef size_t number
+        cdef const uint8_t *start = NULL
+        cdef const uint8_t *end = NULL
+        cdef Row *row
+        for number in range(count):
+            row = self.rows + indexes[number]
+            if row.line != end:
+                self.emit(write, start, end - start)
+                start = row.line
+            end = row.line + row.size
+        self.emit(write, start, end - start)
         self.flush(write)
         return count
 
@@ -902,6 +1001,20 @@ cdef class ChunkedRecordWriter:
         self.add(&data[0], data.shape[0])
 
 
+cdef inline int put_removal(Scratch out, Places places, uint64_t position, mr_string id, bytes reason,
+                            bytes ending) except -1:
+    """Appends a line of a removal list; see :meth:`Documents.account`."""
+    if places is None:
+        put(reserve_scratch(out, 8), position)
+        out.used += 8
+    else:
+        places.put(out, position)
+    if id.size:
+        put_id(out, id)
+    put_bytes(out, reason)
+    return put_bytes(out, ending)
+
+
 cdef bytes format_reason(Records verdict, Places places, bytes head, Scratch out):
     """Builds the JSON text that reports why a document is removed, from the current record of ``verdict``.
 
@@ -914,6 +1027,7 @@ cdef bytes format_reason(Records verdict, Places places, bytes head, Scratch out
     return out.bytes[:out.used]
 
 
+@cython.final
 cdef class RemovalCounter:
     """Counts removals in the report's totals, with one dict lookup per run of the same group and rule."""
 
@@ -928,7 +1042,7 @@ cdef class RemovalCounter:
         self.totals = totals
         self.head = b"?"
 
-    cdef int add(self, group, bytes reason, bint is_partial, size_t size) except -1:
+    cdef inline int add(self, group, bytes reason, bint is_partial, size_t size) except -1:
         """Counts one removed or, with ``is_partial``, edited document under its group and the rule in ``reason``."""
         if len(reason) < len(self.head) or memcmp(<char *>reason, <char *>self.head, len(self.head)):
             self.flush()

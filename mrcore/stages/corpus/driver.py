@@ -11,7 +11,8 @@ Records are shuffled in buckets. The bucket sort is stable, so the position brea
 Numbers in keys are big-endian. Each step writes these records::
 
     step                            key                             value
-    hash                            hash, rank                      position, number of the line, id
+    hash                            bucket of the hash              many of: hash, position, size or line, rank, id
+    compare, for documents          first position of a block       many of: row, position and id of the cause
     minhash                         hash of a band                  position
     minhash, for its own task       position, rank                  16 bits of each hash, id
     link, small-star, large-star    position, linked position
@@ -60,7 +61,7 @@ from mrcore.corpus.steps import (
     Tokenize,
     Write,
 )
-from mrcore.corpus.task import FIRST, LOG, OWN, Arguments, read_of, summary_of
+from mrcore.corpus.task import FIRST, LOG, OWN, REMOVED, Arguments, read_of, summary_of
 from mrcore.engine.spec import (
     WHOLE,
     CorpusTask,
@@ -92,7 +93,7 @@ if TYPE_CHECKING:
 
     from mrcore.corpus.tables import Layout
     from mrcore.corpus.task import Read, Results
-    from mrcore.engine.spec import Code, Span, TaskResult
+    from mrcore.engine.spec import Code, FileRange, Span, TaskResult
     from mrcore.runtime.stages.runner import StageRunner
 
 NODE_BYTES = 16  # memory per document in the union-find forest
@@ -106,8 +107,12 @@ RUN_LEAST = 8 * config.MIB  # the lower bound for the size of a sorted run
 # Target number of sorted runs. A small job sorts small runs, because touching fresh memory costs more than a merge.
 RUNS_AIM = 16
 FILES_MAX = 256  # maximum number of input files that a shuffle task keeps open
-# Up to this size, the driver concatenates local lists of removed documents itself, which is faster than a task.
-DRIVER_REMOVALS_BYTES_MAX = 2 * config.MIB
+HASH_BUCKET_BYTES = config.MIB  # text per bucket of hashes, so that the table of short lines fits the L2 cache
+HASH_BUCKETS_MAX = 1 << 16  # a task that hashes has a list of pages for each
+# Every comparing task reports two sizes for each task of the corpus, unless these would be more than this.
+SIZES_MAX = 1 << 21
+# The driver syncs the output files if there are at most this many for each task. More are synced faster in parallel.
+DRIVER_SYNCS_PER_TASK = 4
 _NO_SOURCE = ElementSource(())
 
 
@@ -118,6 +123,11 @@ def _partitions_of(name: str, results: Results, partitions: range) -> list[list[
     """
     _, files, _ = read_of(name, results, WHOLE)
     return [[(name, files, partition)] for partition in partitions]
+
+
+def _is_whole(span: Span) -> bool:
+    """Returns whether a span covers its whole file."""
+    return not span.piece and span.stop - span.start >= span.size
 
 
 class Passes(StageTasks):
@@ -147,6 +157,7 @@ class Passes(StageTasks):
         # Entries for Places: (first position, preceding rows in the file, file name as JSON).
         self._spans: list[tuple[int, int, bytes]] = []
         self._rows: dict[tuple[int, int], int] = {}  # rows counted so far, by source and input file
+        self._task_places: dict[int, list[tuple[int, bytes]]] = {}  # Arguments.places, by task of the corpus
         self._places: Read = "places", (), WHOLE  # the file with _spans, which maps positions to files and rows
         self._step = 0  # the index of the current filter; the number of filters once all have run
         self._logged = -1  # how many filters the last pass has applied; -1 before the first pass
@@ -159,6 +170,7 @@ class Passes(StageTasks):
         self._epochs: tuple[int, ...] = ()  # the epochs of a mix, in the format of Arguments.epochs
         self._scanned: list[TaskResult] = []  # the results of all passes
         self._unread: list[bytes] = []  # outputs that only this stage reads
+        self._ranges: dict[int, dict[str, FileRange]] = {}  # Arguments.ranges, by task
         self.report = Report(self.job)
         self._output: Output | IntermediateOutput
 
@@ -235,6 +247,7 @@ class Passes(StageTasks):
         if needs_pass:
             self._write()
         if isinstance(self._output, Output):
+            self._output.publish_shared_files()
             self._join_pieces(self._output)
             self._join_removals(self._output)
 
@@ -335,10 +348,21 @@ class Passes(StageTasks):
             fields["names"] = tuple(map(os.fsencode, corpus.ids[task]))
         if isinstance(self.job.shuffle, Mix):
             fields |= {"source": corpus.source_of[task], "epochs": self._epochs}
+        if name in ("write", "report"):
+            fields |= {"places": self._places_of(task), "ranges": self._ranges.get(task, {})}
         if self.job.html and name in ("write", "report"):
             file_numbers = [span.document for span in corpus.splits.tasks[task]]
             fields["origins"] = {number: plain_text(corpus.names[number].partition("/")[0]) for number in file_numbers}
         return fields
+
+    def _places_of(self, task: int) -> tuple[tuple[int, bytes], ...]:
+        """Returns ``Arguments.places`` for a task of the last pass."""
+        if self._logged >= 0:
+            return tuple(self._task_places[task])
+        spans = self._outputs_of(task)
+        if not all(map(_is_whole, spans)):
+            return ()
+        return tuple([(0, json.dumps(self.corpus.names[span.document]).encode()) for span in spans])
 
     def _outputs_of(self, task: int, source: int = 0) -> Sequence[Span]:
         """Returns one span for each file that a task reads.
@@ -590,19 +614,25 @@ class Passes(StageTasks):
         """
         position = (self._first_task(source) + result.task) << POSITION_BITS
         spans = []
+        task_places = []
         for span, row_count in zip(self._outputs_of(result.task, source), result.sizes, strict=True):
             rows_before = self._rows.get((source, span.document), 0)
             name = self._sources[source].names[span.document]
             name_json = json.dumps(name).encode()
             if source > 0 and isinstance(self.job.steps[self._step], Dedup):
                 name_json += b',"against":true'
+            task_places.append((rows_before, name_json))
             if row_count > 0:
                 spans.append((position, rows_before, name_json))
             self._rows[source, span.document] = rows_before + row_count
             position += row_count
+        if not source:
+            self._task_places[result.task] = task_places
         return spans
 
-    def _scan_references(self, step: Dedup | Decontaminate, partitions: int, columns: Sequence[str] = ()) -> Results:
+    def _scan_references(
+        self, step: Dedup | Decontaminate, target: ShuffleWrite, columns: Sequence[str] = (), **arguments: Any
+    ) -> Results:
         """Runs the pass over the reference documents of a filter, which are the next source of the stage."""
         self._reference += 1
         fields = step.against_field
@@ -614,7 +644,7 @@ class Passes(StageTasks):
                 f"the reference documents have {len(fields)} selected fields, so only adjacent fields are joined for "
                 f"comparison: name at most {SELECTED_FIELDS_MAX} fields to compare every combination"
             )
-        return self.scan("against", self.runs(FIRST + partitions), columns, source=self._reference)
+        return self.scan("against", target, columns, source=self._reference, **arguments)
 
     def share_places(self) -> Read:
         """Writes the table that maps document positions to files and rows, and returns it as a task input."""
@@ -664,14 +694,18 @@ class Passes(StageTasks):
         components, and compared within each component. The removals are shuffled back to the tasks that read the
         documents.
         """
-        reference_runs = self._scan_references(step, self._partitions, [step.within]) if step.against_field else []
-        corpus_runs = self.scan("minhash" if step.near else "hash", self.runs(FIRST + self._partitions), step.columns)
-        hash_reads = self.each_partition([*corpus_runs, *reference_runs], FIRST)
+        target = self.runs(FIRST + self._partitions)
+        text_bytes = sum(source.splits.text_bytes for source in self._sources)
+        buckets = max(1, min(HASH_BUCKETS_MAX, text_bytes // HASH_BUCKET_BYTES) // self._partitions)
+        layout: dict[str, Any] = {} if step.near else {"partitions": self._partitions, "numbers": (buckets,)}
+        reference_runs = self._scan_references(step, target, [step.within], **layout) if step.against_field else []
+        corpus_runs = self.scan("minhash" if step.near else "hash", target, step.columns, **layout)
         name = f"verdicts {self._step}"
         to_tasks = self.runs(self._tasks)
         self.share_places()
         if step.near:
-            labels = self._components(hash_reads, sum(result.records_in for result in (*corpus_runs, *reference_runs)))
+            bands = self.each_partition([*corpus_runs, *reference_runs], FIRST)
+            labels = self._components(bands, sum(result.records_in for result in (*corpus_runs, *reference_runs)))
             # Join each document's root with its signature, shuffle by root, and compare within each component.
             signature_runs = [*enumerate(corpus_runs), *enumerate(reference_runs, self._first_task(self._reference))]
             roots = _partitions_of("runs", labels, range(self._first_task(self._reference + 1)))
@@ -681,10 +715,47 @@ class Passes(StageTasks):
             counts, largest_sizes = zip(*[result.sizes for result in verdicts], strict=True)
             self.report.add_components(sum(counts), max(largest_sizes), is_checked=bool(step.min_equal_hashes))
         else:
-            verdicts = self.reduce("compare", hash_reads, to_tasks)
+            # The references come first, so that without ranks the first record of a hash is the one to keep.
+            reads = [[*runs, self._places] for runs in self.each_partition([*reference_runs, *corpus_runs], FIRST)]
+            rows = tuple([sum(result.sizes) for result in corpus_runs])
+            reports_sizes = self.steps.options.cluster is None and 2 * self._tasks * self._partitions <= SIZES_MAX
+            verdicts = self.reduce("compare", reads, to_tasks, numbers=rows, reports_sizes=reports_sizes)
+            if all(result.sizes for result in verdicts):
+                self._assign_ranges(corpus_runs, verdicts)
         repeats = [[read_of(f"repeats {self._step}", [result], OWN)] if step.rewrites else [] for result in corpus_runs]
         removals = _partitions_of(name, verdicts, range(self._tasks))
         self._verdicts[self._step] = lambda task: [*removals[task], *repeats[task]]
+
+    def _assign_ranges(self, hashed: Results, compared: Results) -> None:
+        """Lets the last pass write at final offsets, if exact deduplication alone determines the sizes of its output.
+
+        That applies to ``_removed.jsonl``, and to each uncompressed file of lines that several tasks share.
+        """
+        job = self.job
+        output = self._output
+        if len(job.steps) > 2 or type(job.end) is not Write or job.mark or not isinstance(output, Output):
+            return
+        if self.steps.deliveries[self.index].upload:
+            return
+        sizes = [sum(column) for column in zip(*[result.sizes for result in compared], strict=True)]
+        removed_bytes = sizes[0::2]
+        self._ranges = {task: {} for task in range(self._tasks)}
+        tasks_of_files: dict[int, list[int]] = {}
+        if not (output.is_single or job.partition_by or isinstance(job.form, Columnar)):
+            for task in range(self._tasks):
+                if (number := self._piece_of(task)) is not None and not output.compressions[number]:
+                    tasks_of_files.setdefault(number, []).append(task)
+        for number, tasks in tasks_of_files.items():
+            kept_bytes = [hashed[task].payload - removed_bytes[task] for task in tasks]
+            for task, into in zip(tasks, output.share_file(str(number), kept_bytes), strict=True):
+                self._ranges[task][str(number)] = into
+        # A task that writes a piece has a single output, which must include its removals.
+        has_pieces = not (output.is_single or job.partition_by) and any(
+            self._piece_of(task) is not None for task in range(self._tasks)
+        )
+        if job.end.writes_reports and not has_pieces:
+            for task, into in enumerate(output.share_file(REMOVED, sizes[1::2])):
+                self._ranges[task][REMOVED] = into
 
     def _components(self, bands: list[list[Read]], documents: int) -> Results:
         """Finds the connected components of the documents that share a MinHash band.
@@ -708,7 +779,7 @@ class Passes(StageTasks):
 
     def _decontaminate(self, step: Decontaminate) -> None:
         """Finds the documents that share an n-gram with a reference example, and registers them for removal."""
-        examples = self._scan_references(step, 1)
+        examples = self._scan_references(step, self.runs(FIRST + 1))
         index_bytes_max = self._table_bytes()
         name = f"verdicts {self._step}"
         if not (example_bytes := sum(result.payload for result in examples)):
@@ -756,9 +827,10 @@ class Passes(StageTasks):
         return self._files_target(are_results=not is_piece)
 
     def _piece_of(self, task: int) -> int | None:
-        """Returns the index of the input file whose output a task writes only in part, or None for whole files."""
+        """Returns the index of the input file of whose output a task writes a piece, or None if it writes none."""
         span = self.corpus.splits.tasks[task][0]
-        return span.document if self._form_of(span)[1] else None
+        has_range = str(span.document) in self._ranges.get(task, ())
+        return span.document if self._form_of(span)[1] and not has_range else None
 
     def _writing_groups(self) -> Sequence[Sequence[int]]:
         """Divides the tasks of the output pass into groups, each of which runs as one step.
@@ -789,8 +861,7 @@ class Passes(StageTasks):
 
     def _form_of(self, span: Span) -> tuple[str, bool]:
         """Returns the compression of a span's output, and whether it will be concatenated with other tasks' output."""
-        is_whole = not span.piece and span.stop - span.start >= span.size
-        return self._output.compressions[span.document], self._output.is_single or not is_whole
+        return self._output.compressions[span.document], self._output.is_single or not _is_whole(span)
 
     def _common_layout(self) -> bytes:
         """Returns the encoded schema and codec that columnar inputs must share if their rows are mixed.
@@ -916,7 +987,17 @@ class Passes(StageTasks):
             is_staged = self.delivery is not None and bool(self.delivery.upload)
             self.scan("report", self._files_target(are_results=is_staged), by, reads, take=output.take)
         else:
-            self.scan("write", None, by, reads, take=take, layout=self._common_layout() if output.is_single else b"")
+            layout = self._common_layout() if output.is_single else b""
+            if defers_sync := self._can_sync_in_driver():
+                assert isinstance(output, Output)
+                output.syncs_files = True
+            self.scan("write", None, by, reads, take=take, layout=layout, defers_sync=defers_sync)
+
+    def _can_sync_in_driver(self) -> bool:
+        """Returns whether the tasks write a few files into a directory that the driver can open."""
+        if self.delivery is None or self.delivery.upload or self.steps.options.cluster is not None:
+            return False
+        return len(self.corpus.splits.inputs) <= DRIVER_SYNCS_PER_TASK * self._tasks
 
     def _join_pieces(self, output: Output) -> None:
         """Assembles each output file of which several tasks wrote a piece, with one task per file."""
@@ -927,29 +1008,23 @@ class Passes(StageTasks):
         target = self._files_target(are_results=True)
         # These task numbers determine the order of the removal lists.
         first_tasks = [pieces[0].task for pieces in output.pieces.values()]
+        reads = [self.share_places()]
         specs = []
         for task, (number, pieces) in enumerate(output.pieces.items()):
             fields = {"outputs": (("", True),)} if self.job.shuffle else self._write_arguments(first_tasks[task])
             source = TextSource(spans_of_pieces(pieces))
-            specs.append(self._spec("join", task, source, [], target, self.arguments(numbers=(number,), **fields)))
+            specs.append(self._spec("join", task, source, reads, target, self.arguments(numbers=(number,), **fields)))
         self._run(specs, lambda result: output.take(msgspec.structs.replace(result, task=first_tasks[result.task])))
 
     def _join_removals(self, output: Output) -> None:
-        """Concatenates the tasks' lists of removed documents into ``_removed.jsonl``, in the driver or in a task."""
-        lists = [(path, size) for _, path, size in sorted(output.removals)]
-        if not lists:
-            return
+        """Concatenates the tasks' lists of removed documents into ``_removed.jsonl``. Uploaded lists need a task."""
         steps = self.steps
+        if not output.removals:
+            return
         if not steps.deliveries[self.index].upload:
-            # The lists are in the driver's work directory, which the workers of a cluster may be unable to read.
-            if steps.options.cluster is not None or sum(size for _, size in lists) <= DRIVER_REMOVALS_BYTES_MAX:
-                from mrcore.corpus.joining import local_blocks, removed_lines
-
-                blocks = local_blocks([path for path, _ in lists])
-                output.write_removed(lines for lines, _ in removed_lines(blocks, Places(sorted(self._spans))))
-                return
-            lists = [(os.path.basename(path), size) for path, size in lists]
-        reads = [self.share("removals", msgspec.msgpack.encode(lists)), self.share_places()]
+            output.write_removed(Places(sorted(self._spans)))
+            return
+        reads = [self.share("removals", msgspec.msgpack.encode(sorted(output.removals))), self.share_places()]
         # A separate report destination has its own work files, which a resumed run may no longer find.
         is_next_to_output = steps.report_sink is None
         spec = self._spec("removed", 0, _NO_SOURCE, reads, PartWrite(is_result=is_next_to_output), self.arguments())

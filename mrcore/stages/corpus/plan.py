@@ -114,6 +114,9 @@ class CorpusStage(StageKind, frozen=True):
             whole_bytes_max = inputs.size
         else:
             whole_bytes_max = split_bytes or min(bytes_per_task + bytes_per_task // 2, WHOLE_FILE_BYTES_MAX)
+        # The three short steps of exact deduplication would each wait for a last task with several files.
+        is_short = job.has_exact_dedup and self.slowdown == 1 and not (self.calls_user or split_bytes) and slots > 1
+        group_bytes = max(SPLIT_BYTES_MIN, split_size // 2, 4 * inputs.size // TASKS_MAX) if is_short else split_size
         tasks = list[tuple["Span", ...]]()
         first_document = 0
         # Each large file is a group of its own, and the small files between them are grouped together.
@@ -123,7 +126,7 @@ class CorpusStage(StageKind, frozen=True):
             can_seek = kind_of(files[0].packing) in READABLE and not source.read.form.encoding
             task_spans = plan_splits(
                 files,
-                split_size,
+                split_size if large_path else group_bytes,
                 per_file=is_per_file,
                 whole=not large_path,
                 entries_of=find_entries if can_seek else lambda file: (),
@@ -167,6 +170,8 @@ class CorpusStage(StageKind, frozen=True):
     def worker_modules(self, stage: Stage) -> tuple[str, ...]:
         modules = super().worker_modules(stage)
         reads = [source.read for source in stage.sources if isinstance(source.read, Documents)]
+        if self.job.has_exact_dedup:
+            modules = (*modules, "corpus.exact_dedup", "engine.parts.range_writer")
         has_tables = any(isinstance(read.form, Columnar) for read in reads)
         return (*modules, "pyarrow", "corpus.tables") if has_tables else modules
 
@@ -182,13 +187,18 @@ class CorpusStage(StageKind, frozen=True):
         if passes:
             passes[0].append(self._common_to_passes())
         work = [repr(job), *models.values()] if models else [graph.stages[index].work_repr(job)]
+        if job.has_exact_dedup:
+            work.append("packed hashes")  # the tasks of mrcore 0.12.0 and earlier wrote other records
         return StageIdentity(has_rows=True, choices=[], work=work, passes=passes)
 
     def _common_to_passes(self) -> str:
         """Returns what every pass depends on, even if it comes from a later step."""
         job = self.job
         # These determine the splits, and so the documents' positions; see split_input().
-        splitting = self.calls_user or (self.slowdown > 1, bool(getattr(job.end, "compression", "")))
+        splitting = self.calls_user or (
+            self.slowdown > 1 or (job.has_exact_dedup and "short"),
+            bool(getattr(job.end, "compression", "")),
+        )
         sources = job.shuffle.sources if isinstance(job.shuffle, Mix) else ()
         # A pass validates the fields of all steps, and logs more about each removal for a mark or an HTML report.
         fields = sorted({getattr(step, "field", "text") for step in job.steps})

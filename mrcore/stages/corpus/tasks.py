@@ -21,7 +21,8 @@ if TYPE_CHECKING:
 _FUNCTIONS = {
     "join": "mrcore.corpus.joining.join_pieces",
     "join table": "mrcore.corpus.scan.join_table",
-    "removed": "mrcore.corpus.joining.join_removals",
+    "removed": "mrcore.corpus.removal_lists.join_uploaded_lists",
+    "compare": "mrcore.corpus.exact_dedup.compare_hashes",
     "fill": "mrcore.corpus.mixing.select_partial_epoch",
     "partitions": "mrcore.corpus.partitioning.write_partitions",
     **dict.fromkeys(("order", "cut", "shards"), "mrcore.corpus.tokens.shards.run_shard_task"),
@@ -52,7 +53,7 @@ def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 def _deduplicate(task: Task, step: Dedup) -> tuple[int, ...]:
-    """Runs the deduplication reduce function that ``task`` names, and returns its counts for the driver."""
+    """Runs the reduce function of near deduplication that ``task`` names, and returns its counts for the driver."""
     if task.function == "union-find":
         nodes, partitions = task.arguments.numbers
         forest = dedup.Forest(task.allocate, nodes)
@@ -65,8 +66,6 @@ def _deduplicate(task: Task, step: Dedup) -> tuple[int, ...]:
     writer = task.writer
     counts_duplicates = bool(task.job.mark) and not step.rewrites
     match task.function:
-        case "compare":
-            return dedup.keep_first(records, writer, counts_duplicates)
         case "link":
             return dedup.link(records, writer)
         case "small-star" | "large-star":

@@ -49,6 +49,7 @@ class _Syncs(threading.local):
 
     times: tuple[int, int] | None = None  # the start of the first sync and the end of the last
     due_s = 0.0  # monotonic time; outputs completed before it are not synced
+    are_deferred = False
 
 
 _syncs = _Syncs()
@@ -59,6 +60,16 @@ def skip_syncs_for(seconds: float) -> None:
     _syncs.due_s = time.monotonic() + seconds
 
 
+@contextlib.contextmanager
+def deferred_syncs() -> Iterator[None]:
+    """Makes this thread only start the writeback of the outputs that it completes. Another process syncs them."""
+    _syncs.are_deferred = True
+    try:
+        yield
+    finally:
+        _syncs.are_deferred = False
+
+
 def is_sync_due() -> bool:
     """Whether an output that this thread completes now is synced; see :func:`skip_syncs_for`."""
     return time.monotonic() >= _syncs.due_s
@@ -67,6 +78,11 @@ def is_sync_due() -> bool:
 def sync_output(fd: int) -> None:
     """Syncs a task's output file and records the time taken, unless syncs are being skipped. Raises OSError."""
     if not is_sync_due():
+        return
+    if _syncs.are_deferred:
+        from mrcore.kernels.system.process import start_writeback
+
+        start_writeback(fd, 0, os.fstat(fd).st_size)
         return
     began_ns = _syncs.times[0] if _syncs.times else time.monotonic_ns()
     os.fsync(fd)

@@ -28,7 +28,7 @@ SOCKET = b"socket"
 _FILES = (
     rb"(?:lock|disk|identity|socket|documents|items-\d+|program-\d+|best-\d+|merged-\d+|typed-\d+|copy-\d+|result|final|done"
     rb"|failed|result-id|tables|steps-\d+|ranges-\d+|lines-\d+-\d+|data-.+|text-(?:lock|[0-9a-f]{32})(?:\.text|\.asked)?"
-    rb"|(?:old-)?(?:_SUCCESS|_manifest\.json|_identity|_skipped\.jsonl)|old-part-\d+|moves"
+    rb"|output-\d+-(?:\d+|removed)|(?:old-)?(?:_SUCCESS|_manifest\.json|_identity|_skipped\.jsonl)|old-part-\d+|moves"
     rb"|cluster(?:-\d+(?:-m)?)?|sent-[0-9a-f]+|j[0-9a-f]{24}-p\d[0-9a-z.@-]*"  # files of cluster jobs
     rb"|items|number|top|piece-\d+)(?:\.new|\.merge-\d+)?"  # mrcore 0.2 used the last four
 )
@@ -38,6 +38,8 @@ FAILED = b"failed"
 """Exists while the work is that of a failed run. It is removed last too, because it lets any run remove the rest."""
 MOVES = b"moves"
 """Lists the files that were about to be published in directories; see :mod:`mrcore.runtime.sinks.publication`."""
+SHARED = "output-"
+"""The prefix for output files that several tasks fill."""
 OLD = b"old-"
 """The prefix for files of the output being replaced, which are kept here until the new output is published."""
 PROGRAM_FOLDER = b".cwd"

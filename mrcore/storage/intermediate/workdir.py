@@ -22,7 +22,7 @@ from mrcore.storage.filesystem.files import closing_fd, writing
 from mrcore.storage.filesystem.locks import lock_file, unlock_file
 from mrcore.storage.filesystem.ownership import open_own_file, open_own_folder, others_may_write
 from mrcore.storage.filesystem.removal import remove_empty, remove_tree
-from mrcore.storage.intermediate.work_files import remove_known, remove_steps
+from mrcore.storage.intermediate.work_files import SHARED, remove_known, remove_steps
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -143,12 +143,14 @@ class WorkDir:
             remove_steps(fd, self.path, numbers)
 
     def size(self) -> int:
-        """Returns the total size of the intermediate files, not counting final task outputs or subdirectories."""
+        """Returns the total size of the intermediate files, not counting the job's output or subdirectories."""
         with os.scandir(self.path) as entries:
             return sum(
                 entry.stat().st_size
                 for entry in entries
-                if entry.is_file(follow_symlinks=False) and kind_of_file(entry.name) is not FileKind.FINAL
+                if entry.is_file(follow_symlinks=False)
+                and kind_of_file(entry.name) is not FileKind.FINAL
+                and not entry.name.startswith(SHARED.encode())
             )
 
     def remove(self) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 
 from xxhash import xxh3_64
 
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.budget import DiskBudget
 
 CHECK_BYTES = 4 << 20  # bytes read at a time to check or copy a file
+CACHED_BYTES = 256 << 10  # the size of a reused buffer that stays in the CPU cache
 
 
 class PartWriter:
@@ -127,17 +129,23 @@ def file_check(path: bytes) -> tuple[int, str]:
     Raises:
         InputError: the file cannot be read.
     """
-    size = 0
     check = xxh3_64()
+    return add_to_check(check, path), check.hexdigest()
+
+
+def add_to_check(check: xxh3_64, path: bytes, start: int = 0, size_max: int = sys.maxsize) -> int:
+    """Adds up to ``size_max`` bytes of a file owned by the current user to a checksum, and returns their number."""
+    size = 0
     with (
         reading(path),
         open(path, "rb", buffering=0, opener=own_opener) as file,
-        memoryview(bytearray(CHECK_BYTES)) as piece,
+        memoryview(bytearray(CACHED_BYTES)) as piece,
     ):
-        while count := file.readinto(piece):
+        file.seek(start)
+        while count := file.readinto(piece[: size_max - size]):
             check.update(piece[:count])
             size += count
-    return size, check.hexdigest()
+    return size
 
 
 def read_part(path: bytes, size: int, check: str) -> bytes:
