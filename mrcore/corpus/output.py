@@ -50,8 +50,6 @@ if TYPE_CHECKING:
 
 _REMOVED, _REPORT, _CONTAMINATED, _UNCHECKED, _PAGE, _ = REPORTS
 FILES_MAX = 400_000  # the most files that a manifest can list
-# With fewer slots, appending to a single file during the pass is cheaper than a separate copy step.
-COPYING_SLOTS_MIN = 4
 
 
 class Output:
@@ -240,7 +238,7 @@ class Output:
     def _single_file(self) -> SingleFile:
         from mrcore.runtime.stages.single_file import PlainFile
 
-        return PlainFile(self._steps, self._index, self._sink, holds=self._steps.sizing.slots >= COPYING_SLOTS_MIN)
+        return PlainFile(self._steps, self._index, self._sink)
 
     @functools.cached_property
     def _single_table(self) -> TableWriter:

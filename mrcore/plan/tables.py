@@ -260,7 +260,12 @@ def json_table(
     file_types = {name: kind for name, kind in types.items() if name not in partition_columns}
     options = options_of(paths)
     json_schema = find_json_columns(
-        inputs, file_types, nulls, infers_all=options.infers_all, unites=options.unites_columns
+        inputs,
+        file_types,
+        nulls,
+        infers_all=options.infers_all,
+        unites=options.unites_columns,
+        only=options.only_column,
     )
     options.is_sampled = not (json_schema.is_whole or options.infers_all or may_grow)
     for text in json_schema.notes:

@@ -99,6 +99,7 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     snapshots: tuple[Snapshot, ...] = ()  # the input snapshots; only in unfinished output, and not compared
     slots: int = 0  # the slot count used for planning; only in unfinished output; 0 from mrcore 0.9.0 or older
     whole_parts: bool = False  # each part file is written by a single task; only in unfinished output
+    has_fine_tasks: bool = False  # see JobScope; only in unfinished output, and false from mrcore 0.12.0 or older
     partitions: tuple[PartitionState, ...] = ()  # the inputs that are message partitions, in input order
     # The offset ranges of each message source; only in unfinished output, and not compared.
     messages: tuple[SourceRanges, ...] = ()

@@ -95,6 +95,8 @@ class JobScope:
         has_whole_parts: each part file is written by a single task, rather than joined from the outputs of several.
             This is chosen when the size of intermediate files is limited, because such partial outputs count against
             that limit and whole parts do not. A resumed job keeps the choice of its first run.
+        has_fine_tasks: whether text stages may have small reduce tasks whose outputs the driver appends, and shuffle
+            the keys of a column in buckets. It is false if mrcore 0.12.0 or older began the job, whose tasks are kept.
         written_bytes, uploaded_bytes: the bytes that finished tasks have written to disks and to object stores.
     """
 
@@ -123,6 +125,7 @@ class JobScope:
         self.written_bytes = 0
         self.uploaded_bytes = 0
         self.has_whole_parts = options.tmp_limit is not None
+        self.has_fine_tasks = True
         self._stack = contextlib.ExitStack()
         self._engine_stack = contextlib.ExitStack()  # the workers on Dask or Ray, and their executor
         self._record: JobRecord | None = None
@@ -310,6 +313,7 @@ class JobScope:
         reuse = plan_reuse(earlier, self._identity, self._graph)
         self._identity = reuse.identity
         self.has_whole_parts = earlier.whole_parts
+        self.has_fine_tasks = earlier.has_fine_tasks
         self._reused_steps = reuse.steps
         self.work.keep_steps(reuse.steps)
         if self.journal is not None and (reuse.changed_stages or len(earlier.stages) != len(reuse.identity.stages)):
@@ -568,7 +572,9 @@ class JobScope:
 
         assert self._identity is not None
         snapshots = tuple(self._snapshots)
-        identity = msgspec.structs.replace(self._identity, snapshots=snapshots, whole_parts=self.has_whole_parts)
+        identity = msgspec.structs.replace(
+            self._identity, snapshots=snapshots, whole_parts=self.has_whole_parts, has_fine_tasks=self.has_fine_tasks
+        )
         if self._snapshots.messages is not None:
             identity = msgspec.structs.replace(identity, messages=tuple(self._snapshots.messages.fixed))
         write_identity(self.work.file(IDENTITY), identity)

@@ -71,12 +71,13 @@ def add_partition_by(parser: Parser) -> None:
     )
 
 
-def rows_of(arguments: argparse.Namespace, where: Sequence[str] = ()) -> Table:
+def rows_of(arguments: argparse.Namespace, where: Sequence[str] = (), *, only_column: str = "") -> Table:
     """Returns the plan node that reads the input table, from the options of :func:`add_rows`.
 
     Args:
         where: conditions that the caller applies to all rows. In an object store, partitions that cannot satisfy them
             are not read.
+        only_column: the only column that the caller reads, as text.
     """
     from mrcore.formats.arrow.arrow_library import NumPy
     from mrcore.plan.widening import Inference
@@ -89,6 +90,7 @@ def rows_of(arguments: argparse.Namespace, where: Sequence[str] = ()) -> Table:
         return read_topics(arguments).plan  # type: ignore[return-value]  # a reader's plan is its table
     types = types_of(arguments)
     paths = input_paths(arguments, is_table=True)
+    paths.only_column = only_column
     # A command that is rerun with widened types reuses the Inference of its first run; see mrcore.cli.main.
     key = (*arguments.paths, *arguments.type)
     inferences: dict[tuple[str, ...], Inference] = getattr(arguments, "inferences", {})
@@ -218,7 +220,7 @@ def column_of(arguments: argparse.Namespace) -> Scan:
     from mrcore.formats.row_form import Columnar
     from mrcore.plan.nodes import Scan
 
-    table = rows_of(arguments)
+    table = rows_of(arguments, only_column=arguments.field)
     columns = (*table.columns, *table.inner)
     check_column(arguments.field, {column.name: "string" for column in columns})
     field_column = next(column for column in columns if column.name == arguments.field)

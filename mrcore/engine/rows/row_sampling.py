@@ -12,8 +12,6 @@ import msgspec
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.environment import TaskEnv
 from mrcore.engine.operators.row_spec import Grouping
-from mrcore.engine.rows.group_layout import layout_of
-from mrcore.engine.rows.row_pipeline import RowPipeline, tables_of
 from mrcore.engine.scan.row_boundaries import LOOK_AHEAD, LOOK_BEHIND
 from mrcore.engine.scan.row_reader import UnverifiedRowError, reader_of
 from mrcore.engine.shuffle.sampling import PLACE_BYTES, PLACES, keys_in, sampled_offsets, sampled_ranges, splitters_of
@@ -23,7 +21,6 @@ from mrcore.formats.codecs.decompression import open_head
 from mrcore.formats.discovery.inputs import Input
 from mrcore.formats.discovery.message_ranges import MessageRange
 from mrcore.formats.row_form import Columnar, Parquet
-from mrcore.kernels.groupby.grouping import GroupTable, States
 from mrcore.storage.inputs.mapped import FileState
 from mrcore.storage.inputs.remote_files import expect_samples
 
@@ -68,6 +65,7 @@ class RowKeys(msgspec.Struct, frozen=True):
         memory: the budget in bytes for the hash tables of joins among the steps.
         folder: the directory of the job's files.
         values: the sampled message values, if the inputs are message partitions.
+        places: the number of sampled ranges of text, and the most sampled row groups.
     """
 
     files: tuple[SampledFile, ...]
@@ -78,12 +76,13 @@ class RowKeys(msgspec.Struct, frozen=True):
     memory: int = MEMORY
     folder: bytes = b""
     values: tuple[bytes, ...] = ()
+    places: int = PLACES
 
 
 def plan_row_splitters(request: RowKeys) -> tuple[bytes, ...]:
     """Returns at most ``partitions - 1`` ascending splitters that divide the keys about evenly.
 
-    Samples 24 ranges of 8 KiB, spread evenly over the bytes of the files, or the first rows of several row groups.
+    Samples ranges of 8 KiB, spread evenly over the bytes of the files, or the first rows of several row groups.
     Malformed rows are ignored.
     """
     inputs = [Input(*file) for file in request.files]
@@ -97,8 +96,12 @@ def plan_row_splitters(request: RowKeys) -> tuple[bytes, ...]:
 
         batches = MessageReader(request.rows, messages.source, MEMORY).sample_of(request.values)
     else:
-        batches = _sample(inputs, request.rows, min(PLACES, max(ROW_GROUPS, request.partitions)))
-    with expect_samples(sampled_ranges(inputs if is_text else (), PLACES, PLACE_BYTES + LOOK_AHEAD, LOOK_BEHIND + 1)):
+        batches = _sample(
+            inputs, request.rows, request.places, min(request.places, max(ROW_GROUPS, request.partitions))
+        )
+    with expect_samples(
+        sampled_ranges(inputs if is_text else (), request.places, PLACE_BYTES + LOOK_AHEAD, LOOK_BEHIND + 1)
+    ):
         if request.grouping is not None:
             return splitters_of(_group_keys(request, request.grouping, batches), request.partitions)
         assert request.text is not None
@@ -118,6 +121,10 @@ def _with_keys_only(request: RowKeys, grouping: Grouping) -> RowKeys:
 
 def _group_keys(request: RowKeys, grouping: Grouping, batches: Iterator[Columns]) -> Iterable[bytes]:
     """Runs the source's steps on the sampled batches, and returns the distinct group keys of the output."""
+    from mrcore.engine.rows.group_layout import layout_of
+    from mrcore.engine.rows.row_pipeline import RowPipeline, tables_of
+    from mrcore.kernels.groupby.grouping import GroupTable, States
+
     env = TaskEnv()
     env.folder = request.folder
     tables = tables_of(request.rows.steps, request.rows.sides, request.memory, env)
@@ -155,17 +162,17 @@ def _chunks_of(inputs: list[Input], rows: RowSource, places: int) -> Iterator[tu
         yield from [chunk for file_chunks in chunks for chunk in file_chunks]
 
 
-def _sample(inputs: list[Input], rows: RowSource, row_groups: int) -> Iterator[Columns]:
+def _sample(inputs: list[Input], rows: RowSource, places: int, row_groups: int) -> Iterator[Columns]:
     """Yields sample batches: from about ``row_groups`` row groups of columnar files, or from spaced ranges of text."""
     if isinstance(rows.form, Columnar):
-        sampled_inputs = inputs[:: -(-len(inputs) // PLACES)]
+        sampled_inputs = inputs[:: -(-len(inputs) // places)]
         row_groups_per_file = -(-row_groups // len(sampled_inputs))
         with expect_samples(_chunks_of(sampled_inputs, rows, row_groups_per_file)):
             for source in sampled_inputs:
                 yield from reader_of(rows, MEMORY).sample(source.path, row_groups_per_file)
         return
     reader = reader_of(rows, MEMORY)
-    for _, source, offsets in sampled_offsets(inputs, PLACES):
+    for _, source, offsets in sampled_offsets(inputs, places):
         if source.packing:  # a compressed file is not seekable, so read its whole share of the sample from its start
             size = len(offsets) * PLACE_BYTES
             with contextlib.suppress(*_IGNORED_ERRORS), open_head(source, size, rows.form.encoding) as text:

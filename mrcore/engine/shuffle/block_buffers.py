@@ -1,4 +1,4 @@
-"""Memory into which a reduce task reads the blocks of its runs, and which the next task reuses.
+"""Memory into which a reduce task reads the blocks of its runs and sorts them, and which the next task reuses.
 
 A new ``bytes`` object for each block would touch fresh pages again and again, because the allocator returns the memory
 of all blocks to the system when a task ends. These page faults cost more than reading the blocks.
@@ -9,6 +9,8 @@ from __future__ import annotations
 import contextlib
 import itertools
 import mmap
+
+from mrcore.kernels.base.memory import Pages
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,11 +26,15 @@ class BlockBuffers:
     Args:
         scheme: the task's memory budget in bytes. :meth:`mrcore.engine.environment.TaskEnv.take` uses it as the key for
             reuse.
+
+    Attributes:
+        sort_memory: the memory of a :class:`mrcore.kernels.shuffle.bucket_sort.BucketSorter`.
     """
 
     def __init__(self, scheme: int) -> None:
         self.scheme = scheme
         self._memory = memoryview(b"")
+        self.sort_memory = Pages(), Pages()
 
     def divide(self, sizes: Sequence[int]) -> list[memoryview]:
         """Returns writable buffers of the given sizes. This invalidates the buffers from earlier calls."""
@@ -42,6 +48,11 @@ class BlockBuffers:
         """Frees the mapping if it is too large to retain while other work uses the whole memory budget."""
         if len(self._memory) > self.scheme // KEPT_SHARE:
             self._memory = memoryview(b"")
+
+    def trim_sort_memory(self, used_bytes: int) -> None:
+        """Frees the memory for sorting if a sorter has touched too much of it to retain."""
+        if used_bytes > self.scheme // KEPT_SHARE:
+            self.sort_memory = Pages(), Pages()
 
 
 def _map(size: int) -> memoryview:

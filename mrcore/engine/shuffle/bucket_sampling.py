@@ -20,7 +20,7 @@ from mrcore.engine.spec import Buckets
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Sequence
 
     from mrcore.engine.shuffle.sampling import SamplePosition
     from mrcore.engine.spec import KeyExtraction
@@ -37,8 +37,12 @@ OVERSAMPLING = 4  # sampled keys for each bucket
 PLACES_MIN = 24
 PLACES_MAX = 512
 PLACE_EVERY = 2 * MIB
+PLACE_PRIMES = (53, 139, 263, 521)
 PLACES_OF_OBJECTS = 32  # the maximum in an object store, where each sampled offset costs a request
 TOKEN_BYTES = 12  # the approximate size of a token, including its separator
+RECORD_WEIGHT = 32  # sorting a record costs about as much as this many more bytes of its key
+# The first bytes in UTF-8 of Greek, Cyrillic, Hebrew, Arabic, and the scripts of South and East Asia.
+SCRIPT_LEADS = b"\xce\xcf\xd0\xd1\xd7\xd8\xd9\xe0\xe1\xe3\xe4\xe5\xe6\xe7\xe8\xe9\xea\xeb\xec\xed"
 LINE_WINDOW = 2 * KIB  # the bytes first read at a sampled offset; quadrupled until they contain a line
 WINDOWS_BYTES = 32 * MIB  # the limit on the total size of these windows
 # Sampled keys are truncated to this size.
@@ -50,27 +54,57 @@ RUNS_AIM = 256
 
 
 class Layout(NamedTuple):
-    """The partitioning of a shuffle: ``parts`` hash or range partitions, each split by key range among ``tasks``."""
+    """The partitioning of a shuffle: ``parts`` hash or range partitions, each split by key range among ``tasks``.
+
+    Attributes:
+        is_free: the splitters decide no boundary of a part file, and need not be those of mrcore 0.12.0.
+    """
 
     parts: int
     by_hash: bool
     tasks: int
+    is_free: bool = False
 
 
 Sampled = tuple[bytes, int, int]  # key, document, offset
 
 
 def buckets_of_words(inputs: Sequence[Input], keys: KeyExtraction, layout: Layout) -> Buckets:
-    """Returns range buckets that each hold about the same number of distinct keys."""
+    """Returns range buckets that each hold about the same number of distinct keys, or of their bytes."""
     input_bytes, range_count, place_count = _plan_sample(inputs, layout)
     # Sample less from an object store, but only where the splitters do not decide the boundaries of part files.
     if (layout.by_hash or layout.parts == 1) and any(source.copy for source in inputs):
         place_count = min(place_count, PLACES_OF_OBJECTS)
     bytes_per_place = max(256, OVERSAMPLING * TOKEN_BYTES * range_count // max(1, place_count))
-    sample = [(key[:KEY_MAX], 0, 0) for key in sorted(sample_keys(inputs, keys, place_count, bytes_per_place))]
+    sample = sample_keys(inputs, keys, place_count, bytes_per_place)
+    if layout.is_free:
+        return buckets_of_sample(sample, layout, input_bytes, is_from_starts=any(source.packing for source in inputs))
+    sampled = [(key[:KEY_MAX], 0, 0) for key in sorted(sample)]
     return _buckets(
-        sample, range(1, len(sample) + 1), min(range_count, len(sample) // OVERSAMPLING), layout, input_bytes
+        sampled, range(1, len(sample) + 1), min(range_count, len(sample) // OVERSAMPLING), layout, input_bytes
     )
+
+
+def buckets_of_sample(sample: Iterable[bytes], layout: Layout, input_bytes: int, *, is_from_starts: bool) -> Buckets:
+    """Returns range buckets that each hold about the same bytes of the sampled distinct keys.
+
+    Args:
+        is_from_starts: the keys come only from the starts of files or row groups. Other languages may follow, so the
+            scripts that the sample lacks get buckets too.
+    """
+    weights = {key[:KEY_MAX]: len(key) + RECORD_WEIGHT for key in sample}
+    range_count = min(count_ranges(input_bytes, layout), len(weights) // 2)
+    if is_from_starts and range_count > 1:
+        seen = {key[:1] for key in weights}
+        unseen = [
+            bytes([lead, byte]) for lead in SCRIPT_LEADS if bytes([lead]) not in seen for byte in range(128, 192, 4)
+        ]
+        weight = sum(weights.values()) // (2 * 16 * len(SCRIPT_LEADS))
+        weights |= dict.fromkeys(unseen, weight)
+        range_count += range_count // 2
+    keys = sorted(weights)
+    ranks = list(itertools.accumulate(map(weights.__getitem__, keys)))
+    return _buckets([(key, 0, 0) for key in keys], ranks, range_count, layout, input_bytes)
 
 
 def buckets_of_lines(inputs: Sequence[Input], order: LineOrder, layout: Layout, encoding: str = "") -> Buckets:
@@ -110,12 +144,20 @@ def _plan_sample(inputs: Sequence[Input], layout: Layout, factor: int = 1) -> tu
         factor: how much larger buckets may be once there are more than ``FEW_BUCKETS``.
     """
     input_bytes = sum(source.bytes for source in inputs)
-    range_count = min(BUCKETS_MAX, input_bytes // BUCKET_BYTES, max(FEW_BUCKETS, input_bytes // BUCKET_BYTES // factor))
-    range_count = range_count // layout.parts if layout.by_hash else max(range_count, layout.parts)
+    range_count = count_ranges(input_bytes, layout, factor)
     place_count = min(
         PLACES_MAX, max(PLACES_MIN, input_bytes // PLACE_EVERY, 0 if layout.by_hash else 8 * layout.parts)
     )
+    if layout.is_free and not any(source.copy for source in inputs):
+        # With a prime number of offsets, files of similar size and structure are not all sampled at the same places.
+        place_count = next((prime for prime in PLACE_PRIMES if prime >= 2 * place_count), PLACE_PRIMES[-1])
     return input_bytes, range_count, place_count if range_count > 1 and input_bytes else 0
+
+
+def count_ranges(input_bytes: int, layout: Layout, factor: int = 1) -> int:
+    """Returns the desired number of key ranges; see :func:`_plan_sample`."""
+    range_count = min(BUCKETS_MAX, input_bytes // BUCKET_BYTES, max(FEW_BUCKETS, input_bytes // BUCKET_BYTES // factor))
+    return range_count // layout.parts if layout.by_hash else max(range_count, layout.parts)
 
 
 def _lines_at(place: SamplePosition, order: LineOrder, lines_max: int, window_max: int) -> list[tuple[int, bytes]]:

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
 OUT_BYTES = 256 << 10  # the size of an output chunk, which stays in the CPU cache together with the bucket
 RUNS_MAX = 4096  # the maximum number of runs read at once; loading each bucket visits all of them
+HUGE_PAGES_BYTES = 4 << 20  # what a sorter can occupy beyond the bytes that it has used
 ENTRY_BYTES = 32  # the memory needed to sort one record
 
 
@@ -125,13 +126,22 @@ class BucketSorting:
         memory = min(2 * data_bytes + 2 * ENTRY_BYTES * BLOCK_SIZE, source.limits.memory - buffer_bytes - block_max)
         blocks = source.blocks_of(runs, self._buffers.divide([buffer_size(run.segment) for run in runs]))
         names = [run.name for run in runs]
-        return BucketSorter(blocks, max(0, memory), block_max, lines=self._lines, unique=self._is_unique, names=names)
+        return BucketSorter(
+            blocks,
+            max(0, memory),
+            block_max,
+            lines=self._lines,
+            unique=self._is_unique,
+            names=names,
+            memory=self._buffers.sort_memory,
+        )
 
     def _finish_group(self, sorter: BucketSorter, runs: list[RunSegment]) -> None:
         """Closes the files of a group of runs, and records the sorter's record count and peak memory."""
         source = self._source
         source.close_files()
         self.records_in += sorter.records_in
+        self._buffers.trim_sort_memory(sorter.memory_bytes + HUGE_PAGES_BYTES)
         buffer_bytes = sum(run.segment.block_max + RUN_BYTES for run in runs)
         source.memory_peak = max(source.memory_peak, buffer_bytes + sorter.memory_bytes)
 

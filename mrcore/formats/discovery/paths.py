@@ -78,6 +78,7 @@ class Paths(tuple[str | bytes, ...]):
         former_numbers: in such a second run, the columns that were numeric in the sample and are now plain text.
         is_sampled: the columns were inferred from only some of the rows.
         unites_columns: the table has the columns of all files, which may differ.
+        only_column: the name of the only column that the job reads, as text. Inference may omit the others.
         copies: the temporary copies of pipes, which must live as long as these paths.
         decoding: how text is transcoded to UTF-8 before it is split into keys; see
             :func:`mrcore.formats.text.encodings.decoding_of`.
@@ -102,6 +103,7 @@ class Paths(tuple[str | bytes, ...]):
     former_numbers: Container[str] = ()
     is_sampled = False
     unites_columns = False
+    only_column = ""
     copies: tuple[Paths, ...] = ()
     decoding = ""
     decoding_remedy = ""

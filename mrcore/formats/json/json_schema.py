@@ -87,6 +87,7 @@ def find_json_columns(
     *,
     infers_all: bool = False,
     unites: bool = False,
+    only: str = "",
 ) -> JsonColumns:
     """Infers the columns of JSON files, in the order in which their keys first appear.
 
@@ -95,6 +96,7 @@ def find_json_columns(
         nulls: texts that stand for null.
         infers_all: read all rows of all files. No input may be a pipe.
         unites: sample the start of every file.
+        only: the only column that the caller needs. Sampling ends at the first file that has strings under this key.
 
     Raises:
         InputError: a file cannot be read.
@@ -106,7 +108,15 @@ def find_json_columns(
         inputs if samples_every_file else sampled(inputs, from_start=True), key=lambda source: source.path
     )
     with expect_heads(candidates, SAMPLE_BYTES):
-        return _find_json_columns(inputs, candidates, types, nulls, is_each=samples_every_file, infers_all=infers_all)
+        return _find_json_columns(
+            inputs,
+            candidates,
+            types,
+            nulls,
+            is_each=samples_every_file,
+            infers_all=infers_all,
+            only="" if samples_every_file else only,
+        )
 
 
 def _find_json_columns(
@@ -117,6 +127,7 @@ def _find_json_columns(
     *,
     is_each: bool,
     infers_all: bool,
+    only: str,
 ) -> JsonColumns:
     """Samples JSON files, and merges the inferred columns with the declared types.
 
@@ -131,6 +142,12 @@ def _find_json_columns(
     is_small = not any(source.is_stream for source in inputs) and sum(source.bytes for source in inputs) <= SAMPLE_BYTES
     count = len(ordered) if is_small or is_each else FILES_MAX
     for source in ordered[:count]:  # sorted, so the sample is independent of the argument order
+        if only and not (is_small or source.is_stream) and sample.kinds.get((only,), 0) & _TEXT:
+            head = _head_of(source)
+            _refuse_utf_16(head, source)
+            has_documents |= is_document(head)
+            sample.is_whole = False
+            continue
         text, is_converted, has_all_rows = first_lines(source)
         has_documents |= is_converted
         may_grow = source.state is None and not source.is_stream
@@ -390,6 +407,13 @@ def _parse_leniently(line: bytes) -> Any:
         return None
 
 
+def _refuse_utf_16(head: bytes, source: Input) -> None:
+    if encoding := utf_16(head):
+        raise BadRecordError(
+            f"the file has text in UTF-16: {shown(source.path)}: convert it: iconv -f {encoding} -t utf-8"
+        )
+
+
 def first_lines(source: Input) -> tuple[bytes, bool, bool]:
     """Reads a sample of at least one row from the start of a JSON file.
 
@@ -401,10 +425,7 @@ def first_lines(source: Input) -> tuple[bytes, bool, bool]:
             is_whole = not source.is_stream or streams.peek_pipe(source.path, 0, line=False).is_whole
             lines = LinesOfDocuments(read, source.path, is_whole=False)
             head = read_up_to(lines.readinto, SAMPLE_BYTES)
-            if encoding := utf_16(head):
-                raise BadRecordError(
-                    f"the file has text in UTF-16: {shown(source.path)}: convert it: iconv -f {encoding} -t utf-8"
-                )
+            _refuse_utf_16(head, source)
             is_all = is_whole and len(head) < SAMPLE_BYTES
             head = head.removeprefix(BOM)
             text = head if is_all else head.rpartition(b"\n")[0]

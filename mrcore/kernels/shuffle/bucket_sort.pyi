@@ -2,6 +2,7 @@ from collections.abc import Iterable, Iterator
 
 from typing_extensions import Buffer
 
+from mrcore.kernels.base.memory import Pages
 from mrcore.kernels.shuffle.line_key import LineKeys
 
 EMITS: tuple[str, ...]
@@ -20,6 +21,7 @@ class BucketSorter:
         lines: LineKeys | None = None,
         unique: bool = False,
         names: Iterable[str] | None = None,
+        memory: tuple[Pages, Pages] | None = None,
     ) -> None: ...
     def load(self) -> bool: ...
     def chunks(self, emit: str, size: int, least: int | None = None) -> Iterator[memoryview]: ...

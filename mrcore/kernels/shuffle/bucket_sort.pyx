@@ -25,6 +25,12 @@ cdef struct cursor:
     const uint8_t *end
 
 
+cdef void reserve_ahead(Pages pages, size_t size) except *:
+    """Ensures a capacity. A mapping that grows again doubles, because a new one costs page faults."""
+    if size > pages.size:
+        pages.reserve(max(size, min(2 * pages.size, <size_t>DATA_MAX)))
+
+
 cdef class BucketSorter:
     """Sorts the buckets of runs that a :class:`mrcore.kernels.shuffle.distribute.Distributor` wrote.
 
@@ -38,6 +44,7 @@ cdef class BucketSorter:
             equal keys are summed.
         unique: whether to write only the first of the lines with equal keys in each load.
         names: the name of each run, for error messages.
+        memory: two :class:`Pages` that an earlier sorter has used, and that this one may enlarge and overwrite.
 
     Attributes:
         is_partial: whether the bucket did not fit in memory, so that the next load continues it.
@@ -59,7 +66,8 @@ cdef class BucketSorter:
     cdef readonly bint is_partial
     cdef readonly uint64_t records_in
 
-    def __init__(self, runs, size_t bytes_max, size_t block_max, *, LineKeys lines=None, bint unique=False, names=None):
+    def __init__(self, runs, size_t bytes_max, size_t block_max, *, LineKeys lines=None, bint unique=False, names=None,
+                 tuple memory=None):
         # Half of the budget holds the records. The other half holds their sort entries and as many scratch entries.
         cdef size_t run, half_budget = min(bytes_max // 2, <size_t>DATA_MAX)
         if block_max >= <size_t>3 << 30:
@@ -73,8 +81,10 @@ cdef class BucketSorter:
         self.cursors = <cursor *>self.state.address
         self.sorter.room = max(half_budget, block_max)
         self.sorter.capacity = max(half_budget // (2 * sizeof(_c.mr_bucket_entry)), <size_t>_c.MR_CHUNK_RECORDS)
-        self.data = Pages(self.sorter.room + _c.MR_BUCKET_SLACK)
-        self.entries = Pages(2 * self.sorter.capacity * sizeof(_c.mr_bucket_entry))
+        self.data = <Pages?>memory[0] if memory else Pages()
+        self.entries = <Pages?>memory[1] if memory else Pages()
+        reserve_ahead(self.data, self.sorter.room + _c.MR_BUCKET_SLACK)
+        reserve_ahead(self.entries, 2 * self.sorter.capacity * sizeof(_c.mr_bucket_entry))
         self.sorter.data = <uint8_t *>self.data.address
         self.sorter.entries = <_c.mr_bucket_entry *>self.entries.address
         self.keys = lines

@@ -17,10 +17,18 @@ import stat
 from mrcore.base.terminal import ControlEscaper, escape_pieces, needs_escapes
 from mrcore.engine.spec import FileRange
 from mrcore.errors import OutputExistsError, reason, shown
+from mrcore.kernels.system.process import start_writeback
 from mrcore.runtime.sinks.base import NonResumableSink
 from mrcore.runtime.sinks.separation import regular_file
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
-from mrcore.storage.filesystem.files import is_file_locked, publish, sync_directory, write_error, writing
+from mrcore.storage.filesystem.files import (
+    WRITEBACK_BYTES,
+    is_file_locked,
+    publish,
+    sync_directory,
+    write_error,
+    writing,
+)
 from mrcore.storage.filesystem.locks import lock_file, try_lock
 from mrcore.storage.filesystem.ownership import open_own_file
 from mrcore.storage.intermediate.work_files import unmanaged_path_error
@@ -57,6 +65,7 @@ class FileSink(NonResumableSink):
         self._temporary = os.path.join(directory, b"." + name + b".mrcore")
         self._old = self._temporary + b"-old"  # a backup of the replaced file, until the commit is final
         self._fd = -1
+        self._writeback_offset = 0
         # Whether the backup exists, and whether a published result can be rolled back.
         self._has_old = False
         self._can_undo = False
@@ -75,6 +84,7 @@ class FileSink(NonResumableSink):
         from mrcore.storage.outputs.output_guard import claim_output
 
         self._check_target()
+        self._writeback_offset = 0
         with writing(self.path):
             self._fd = self._create_temporary_file()
         try:
@@ -147,7 +157,14 @@ class FileSink(NonResumableSink):
     def take(self, part: TaskResult) -> None:
         """Appends the part."""
         with writing(self.path):
-            copy_file(part.output, self._fd)
+            copy_file(part.output, self._fd, self._start_writeback)
+
+    def _start_writeback(self) -> None:
+        """Starts writing the appended bytes to disk if there are enough, so that the final sync has little to do."""
+        end = os.lseek(self._fd, 0, os.SEEK_CUR)
+        if self.durable and end - self._writeback_offset >= WRITEBACK_BYTES:
+            start_writeback(self._fd, self._writeback_offset, end - self._writeback_offset)
+            self._writeback_offset = end
 
     def reserve(self, sizes: Sequence[int]) -> list[FileRange] | None:
         """Reserves byte ranges at the end of the file for local tasks to fill; None if they cannot open the file."""
@@ -164,6 +181,7 @@ class FileSink(NonResumableSink):
         for block in blocks:
             with writing(self.path):
                 size += write_all(self._fd, block)
+                self._start_writeback()
         return size
 
     def commit(
@@ -479,19 +497,24 @@ def print_file(path: bytes, out_fd: int, *, is_raw: bool = False) -> None:
         write_all(out_fd, piece)
 
 
-def copy_file(path: bytes, out_fd: int) -> None:
-    """Appends a file to a descriptor: inside the kernel if possible, otherwise through a buffer."""
+def copy_file(path: bytes, out_fd: int, on_copied: Callable[[], None] = _nothing) -> None:
+    """Appends a file to a descriptor: inside the kernel if possible, otherwise through a buffer.
+
+    ``on_copied`` is called after every few MiB.
+    """
     with open(path, "rb", buffering=0) as file:
         offset = 0
         try:
-            while sent := os.sendfile(out_fd, file.fileno(), offset, 1 << 30):
+            while sent := os.sendfile(out_fd, file.fileno(), offset, _COPY_BYTES):
                 offset += sent
+                on_copied()
             return
         except OSError as error:  # sendfile does not support append mode and some devices
             if error.errno not in (errno.EINVAL, errno.ENOSYS, errno.EBADF) or offset:
                 raise
         while data := file.read(_COPY_BYTES):
             write_all(out_fd, data)
+            on_copied()
 
 
 def write_all(out_fd: int, data: bytes) -> int:

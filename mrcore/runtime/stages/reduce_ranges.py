@@ -40,6 +40,7 @@ from mrcore.errors import CorruptionError, shown
 from mrcore.executors.base import Merge
 from mrcore.plan.physical.partitions import has_visible_parts
 from mrcore.plan.physical.scans import Earlier, Files, Shuffled, Stored
+from mrcore.runtime.stages import appended_parts
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -115,13 +116,17 @@ def run_reduce_step(
     index = stage_tasks.index
     partitions = len(step.tasks) if step.merge is None else step.merge.tasks
     # Round the desired task count up to a multiple of the partition count.
-    tasks = partitions * -(-_tasks_wanted(steps, _input_bytes(steps, index)) // partitions)
+    input_bytes = _input_bytes(steps, index)
+    tasks = partitions * -(-_tasks_wanted(steps, input_bytes) // partitions)
     if tasks > partitions and all(run.samples is not None for run in runs):
         is_joined = isinstance(target, PartWrite) and (target.is_result or has_visible_parts(steps.graph, index))
         groups = stage_tasks.key_groups()
         if groups is not None and _can_divide(steps, target, is_joined=is_joined):
+            is_appended = stage_tasks.has_plain_pieces and appended_parts.can_append(steps, index, target, partitions)
+            if is_appended := is_appended and is_joined:
+                tasks = max(tasks, appended_parts.task_count(steps, input_bytes or 0) // partitions * partitions)
             ranges = _RangeReduceStep(steps, index, partitions, tasks, runs, target, groups, is_joined=is_joined)
-            return ranges.run(step, take, may_guess=may_guess)
+            return ranges.run(step, take, may_guess=may_guess, is_appended=is_appended)
     first_half, second_half = steps.run(index, step, take, may_guess=may_guess)
     return Reduced([], first_half, first_half) if step.merge is None else Reduced(first_half, second_half, second_half)
 
@@ -236,8 +241,12 @@ class _RangeReduceStep:
             self._code = stage_digests(steps.graph)[index]
         self._chosen = self._stored() if steps.execution.is_resumed else None
 
-    def run(self, step: Step, take: Take | None, *, may_guess: bool) -> Reduced:
-        """Runs the step with one reduce task per key range, then joins each partition's task outputs if required."""
+    def run(self, step: Step, take: Take | None, *, may_guess: bool, is_appended: bool) -> Reduced:
+        """Runs the step with one reduce task per key range, and joins each partition's task outputs if required.
+
+        Args:
+            is_appended: whether the driver joins them, as they arrive.
+        """
         steps = self._steps
         merge = step.merge
         target = self._target
@@ -246,18 +255,29 @@ class _RangeReduceStep:
         else:
             step = step._replace(tasks=_sampled(step.tasks, self._tasks), merge=self._divided(merge))
 
+        appender = appended_parts.PartAppender(steps, self._index, target, take)
+
         def take_piece(piece: TaskResult) -> None:
-            if take is not None and not self._is_joined and piece.keys != NO_KEYS:
+            if piece.keys == NO_KEYS:
+                return
+            if is_appended and self._writes_pieces(len(self._choose(()))):
+                assert piece.keys is not None
+                appender.append(piece, is_last=piece.keys.stop is None)
+            elif take is not None and not self._is_joined:
                 take(piece)
 
         steps.executor.grow(min(steps.sizing.workers, self._tasks))
         step = step._replace(is_interim=self._is_joined)
-        first_half, second_half = steps.run(self._index, step, take_piece, may_guess=may_guess, pieces_of=target)
+        with appender:
+            first_half, second_half = steps.run(self._index, step, take_piece, may_guess=may_guess, pieces_of=target)
         maps, pieces = ([], first_half) if merge is None else (first_half, second_half)
         pieces = [piece for piece in pieces if piece.keys != NO_KEYS]
         parts = self._by_partition(pieces)
         if not self._is_joined or pieces[0].doubt:
             return Reduced(maps, pieces, pieces)
+        if appender.parts:
+            steps.keep_interim()
+            return Reduced(maps, pieces, appender.parts)
         if self._writes_pieces(len(pieces)):
             assert isinstance(target, PartWrite)
             return Reduced(maps, pieces, steps.join(self._index, parts, target, take))

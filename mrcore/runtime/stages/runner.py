@@ -113,10 +113,12 @@ class StageTasks:
     Attributes:
         last_phase: the phase name under which the time after the last map task is reported.
         is_native: the tasks report kernel counters, and a part is final as soon as its task finishes.
+        has_plain_pieces: the pieces of a part file can be appended as they arrive, because they need no conversion.
     """
 
     last_phase = "reduce"
     is_native = True
+    has_plain_pieces = False
 
     def __init__(self, runner: StageRunner, index: int) -> None:
         self.runner = runner

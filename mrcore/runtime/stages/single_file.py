@@ -11,8 +11,8 @@ Each encoding has a class that passes its bytes to the next class, and the last 
 Tasks copy ranges of a plain file into place in parallel (:mod:`mrcore.engine.parts.range_writer`). This includes
 standard output if it is at the end of a regular file, and neither in append mode nor shared with standard error. A
 failed job truncates the unfinished ranges; ``kill -9`` may leave them filled with zeros. The driver appends the parts
-itself for a pipe, a cluster, ``--tmp-limit`` or a small result. It also appends the oldest pending parts when they
-exceed the memory budget or half of the free disk space.
+itself, as they arrive, for a pipe, a cluster, ``--tmp-limit`` or few slots. It also appends a small result, and the
+oldest pending parts when they exceed the memory budget or half of the free disk space.
 """
 
 from __future__ import annotations
@@ -79,17 +79,17 @@ class PlainFile:
     """Queues the pieces until all offsets are known, and then has tasks copy them into the file in parallel.
 
     The driver appends the pieces itself if they are small, if tasks cannot write to the file, or if queuing more would
-    fill the disk or evict them from the page cache. If ``holds`` is false, it always does.
+    fill the disk or evict them from the page cache.
     """
 
-    def __init__(self, steps: StageSteps, stage: int, sink: FileSink | DescriptorSink, *, holds: bool = True) -> None:
+    def __init__(self, steps: StageSteps, stage: int, sink: FileSink | DescriptorSink) -> None:
         self._steps = steps
         self._stage = stage
         self._sink = sink
         self._size = 0
         self._queued_parts: deque[TaskResult] = deque()
         self._queued_bytes = 0
-        self._can_hold = holds and steps.can_copy_into(sink)
+        self._can_hold = steps.can_copy_into(sink)
 
     def take(self, part: TaskResult) -> None:
         """Queues a part, and appends the oldest parts if the queue exceeds the memory budget or half the free disk."""

@@ -42,6 +42,7 @@ if TYPE_CHECKING:
 
 # The largest job input for which the driver concatenates pieces; one machine copies this in about ten seconds.
 JOINED_HERE_BYTES_MAX = 8 << 30
+FEW_SLOTS = 3  # up to this many, the driver copies the tasks' outputs about as fast as they arrive
 SMALL_STEP_BYTES = 1 << 20  # the maximum total size of the files that a small step reads
 SMALL_STEP_SHARE_MIN = 512 << 20  # with less memory per task, the budget cannot fit an extra task in the driver
 
@@ -314,12 +315,17 @@ class StageSteps:
         """Whether the stage's temporary output is no longer needed: an earlier run finished the step that reads it."""
         return stage not in self.read or self.numbers.is_next_done(stage)
 
+    @property
+    def has_few_slots(self) -> bool:
+        """Whether the driver should append outputs while tasks run, rather than have tasks copy them afterwards."""
+        return self.sizing.slots <= FEW_SLOTS
+
     def can_copy_into(self, sink: FileSink | DescriptorSink) -> bool:
         """Whether tasks can copy their outputs into the sink's file in parallel.
 
-        That requires a local job with several slots, and no disk limit, because all outputs are kept until the copy.
+        That requires a local job with many slots, and no disk limit, because all outputs are kept until the copy.
         """
-        if self.options.cluster is not None or self.sizing.slots < 2 or self.execution.disk.limit is not None:
+        if self.options.cluster is not None or self.has_few_slots or self.execution.disk.limit is not None:
             return False
         return sink.is_at_end_of_file()
 

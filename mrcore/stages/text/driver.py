@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import os
 
-from mrcore.engine.shuffle.sampling import plan_splitters
+from mrcore.engine.shuffle.sampling import PLACES, plan_splitters
 from mrcore.engine.spec import (
     CountKeys,
     IndexKeys,
@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from mrcore.engine.spec import Target, TaskKind, TaskResult
+    from mrcore.formats.discovery.inputs import Input
     from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
     from mrcore.runtime.stages.reduce_ranges import Reduced
     from mrcore.runtime.stages.runner import StageRunner
@@ -52,6 +53,8 @@ class TextTasks(StageTasks):
     Attributes:
         splits: the splits of the text. If the stage shares an earlier stage's shuffle, that stage reads them.
     """
+
+    has_plain_pieces = True
 
     def __init__(self, runner: StageRunner, index: int) -> None:
         super().__init__(runner, index)
@@ -103,14 +106,19 @@ class TextTasks(StageTasks):
             return ()
         if text.column is None:
             return plan_splitters(self.splits.inputs, partitions, text.keys)
+        return self.sample_column(self.splits.inputs, partitions)
+
+    def sample_column(self, inputs: Sequence[Input], partitions: int, places: int = PLACES) -> tuple[bytes, ...]:
+        """Samples the text column at ``places`` positions, and returns the splitters of up to ``partitions`` ranges."""
         from mrcore.engine.rows.row_sampling import RowKeys, SampledFile
         from mrcore.executors.local.file_inspection import find_splitters
 
-        assert text.form is not None
+        text = self.text
+        assert text.form is not None and text.column is not None
         rows = RowSource((), text.form, (text.column,), skips=1 << 30)
-        files = tuple([SampledFile(*source) for source in self.splits.inputs])
+        files = tuple([SampledFile(*source) for source in inputs])
         values = self.steps.execution.sample_of(self.splits.inputs)
-        return find_splitters(RowKeys(files, partitions, rows, text=text.keys, values=values))
+        return find_splitters(RowKeys(files, partitions, rows, text=text.keys, values=values, places=places))
 
     def run_maps_alone(self) -> list[TaskResult]:
         """Runs the map tasks as a step of their own, and returns their results.
@@ -216,8 +224,9 @@ class TextTasks(StageTasks):
         """Runs the bucket shuffle of files, or the two-step shuffle of a stream. Returns None if neither applies."""
         if not self.has_map_tasks:
             return None
-        if self.reducer.shuffles_buckets(self.graph, self.index, self.steps.sizing):
-            return run_distribution(self)
+        has_buckets = self.reducer.shuffles_buckets(self.graph, self.index, self.steps.sizing)
+        if has_buckets and (reduced := run_distribution(self)) is not None:
+            return reduced
         if self.index not in self.steps.sizing.samples_splitters:
             return None
         # The map task of a stream chooses the partitions, so the reduce tasks are a step of their own.

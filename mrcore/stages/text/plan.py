@@ -80,14 +80,13 @@ class TextReducer(StageKind, frozen=True):
     def shuffles_buckets(self, graph: StageGraph, index: int, sizing: Sizing) -> bool:
         """Returns whether the stage shuffles unsorted buckets instead of sorted runs.
 
-        The stage must have its own map and reduce tasks, and an input of known size. The input must also be plain text
-        that can be sampled, unless the buckets are hash ranges. A job that mrcore 0.9.0 started continues with its
+        The stage must have its own map and reduce tasks, and an input of known size. A job that mrcore 0.9.0 started continues with its
         existing sorted runs. See :mod:`mrcore.stages.text.distribution`.
         """
         stage = graph.stages[index]
         if graph.maps_of(index) != index or isinstance(stage.emit, Runs) or sizing.is_legacy:
             return False
-        return (text_of(stage).column is None or counts_distinct_lines(graph)) and sizing.splits[index, 0].is_known
+        return sizing.splits[index, 0].is_known
 
     def partitioning(
         self, graph: StageGraph, index: int, splits: Splits, slots: int, *, in_process: bool
