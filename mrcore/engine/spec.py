@@ -413,6 +413,20 @@ class CopyText(Computation, frozen=True, tag="copy"):
     payload: int = 0
 
 
+class EncodeRows(Computation, frozen=True, tag="encode rows"):
+    """Encodes the ``row_range`` of each span, an Arrow file, as row groups of a single Parquet file.
+
+    The result's ``payload`` is the size of the pages. Its ``sizes`` has one number: the rows of the last group if that
+    is incomplete, or else 0.
+
+    Attributes:
+        only_measures: write nothing, and report in ``sizes`` the size of each step of rows that can end a group.
+    """
+
+    columns: tuple[Column, ...]
+    only_measures: bool = False
+
+
 class CorpusTask(Computation, frozen=True, tag="corpus"):
     """Runs a function of :mod:`mrcore.stages.corpus.tasks`, which decodes the arguments.
 
@@ -620,6 +634,7 @@ TaskKind = (
     | FindRows
     | RunOperators
     | CopyText
+    | EncodeRows
     | MergeLines
     | DivideElements
     | WriteRows

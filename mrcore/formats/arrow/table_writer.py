@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import array
 import contextlib
+import sys
 from typing import Any
 
 from mrcore.formats.arrow.arrow_arrays import built_batch
@@ -16,6 +17,7 @@ from mrcore.formats.arrow.arrow_types import (
     type_of_array,
     without_views,
 )
+from mrcore.formats.arrow.group_limits import GROUP_BYTES, GROUP_ROWS, STEP_ROWS
 from mrcore.formats.arrow.stored_arrays import output_array
 from mrcore.formats.parquet.parquet_intervals import parquet_writer
 from mrcore.formats.row_form import PLAIN_TYPES
@@ -29,13 +31,10 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
     from mrcore.kernels.values.columns import Columns
 
-GROUP_ROWS = 1 << 17  # the maximum number of rows in an output row group
-GROUP_BYTES = 32 << 20  # approximate size limit of a row group, which stays in memory until it is complete
 # Approximate size limit of a record batch. A group of narrow rows fits in one batch and needs no copy.
 BATCH_BYTES = 4 << 20
 # The batch size limit if converting the rows may create Python objects, which are many times larger.
 CONVERTED_BYTES = 1 << 20
-STEP_ROWS = 1 << 10  # a row group that reaches its size limit ends at a multiple of this many rows
 
 
 def cell_type(column: Column) -> str:
@@ -92,6 +91,7 @@ class FixedBatches:
         # Build from a buffer: converting Python objects would import pandas, which takes longer than a job.
         indices = self._arrow.py_buffer(array.array("i", range(STEP_ROWS)))
         self._indices = self._arrow.Array.from_buffers(self._arrow.int32(), STEP_ROWS, [None, indices])
+        self._dense_types = self._arrow.string(), self._arrow.int64(), self._arrow.float64(), self._arrow.binary()
         self._pending_slices: list[Batch] = []  # slices of batches, together fewer than STEP_ROWS rows
         self._rows = 0
 
@@ -106,16 +106,23 @@ class FixedBatches:
             if self._rows == STEP_ROWS:
                 yield from self.flush()
 
-    def add_arrow_file(self, fd: int) -> Iterator[Any]:
-        """Buffers the rows of an Arrow file that a task wrote, and yields each batch that becomes full."""
+    def add_arrow_file(self, fd: int, rows: range = range(sys.maxsize)) -> Iterator[Any]:
+        """Buffers these rows of an Arrow file that a task wrote, and yields each batch that becomes full."""
         arrow = import_pyarrow()
         with arrow.memory_map(f"/proc/self/fd/{fd}") as source:  # so that the file takes no private memory
             file = arrow.ipc.open_file(source)
             plain = arrow.schema([field.with_type(without_views(field.type)) for field in file.schema])
             has_views = plain != file.schema  # pyarrow cannot copy views; the writer restores them
+            first_row = 0
             for batch in map(file.get_batch, range(file.num_record_batches)):
-                yield from self.add(batch, plain if has_views else None)
-                arrow.default_memory_pool().release_unused()
+                start = max(0, rows.start - first_row)
+                stop = min(batch.num_rows, rows.stop - first_row)
+                if start < stop:
+                    yield from self.add(batch.slice(start, stop - start), plain if has_views else None)
+                    arrow.default_memory_pool().release_unused()
+                first_row += batch.num_rows
+                if first_row >= rows.stop:
+                    break
 
     def flush(self) -> Iterator[Batch]:
         """Yields the buffered rows as one batch, if there are any."""
@@ -123,8 +130,16 @@ class FixedBatches:
         rows = self._rows
         self._pending_slices = []
         self._rows = 0
-        if rows:
+        if not rows:
+            return
+        if all(map(self._is_dense, slices)):  # a copy suffices, and importing take() costs as much as 100 MB of them
+            yield self._arrow.concat_batches([slices[0].slice(0, 1), slices[0].slice(1), *slices[1:]])
+        else:
             yield (slices[0] if len(slices) == 1 else self._arrow.concat_batches(slices)).take(self._indices[:rows])
+
+    def _is_dense(self, batch: Batch) -> bool:
+        """Returns whether all columns are numbers or text without nulls, so that they have no undefined bytes."""
+        return all(column.type in self._dense_types and not column.null_count for column in batch.columns)
 
 
 class TableWriter:
@@ -145,6 +160,9 @@ class TableWriter:
         self._target = _WriteOnlyFile(write)
         self._columns = columns
         self._schema = output_schema(columns)
+        self._schema_without_views = self._arrow.schema(
+            [field.with_type(without_views(field.type)) for field in self._schema]
+        )
         self._input_schema = self._arrow.schema([(column.name, arrow_type(cell_type(column))) for column in columns])
         are_plain = all(column.type in PLAIN_TYPES for column in columns)
         self._needs_conversion = not are_plain or self._input_schema != self._schema
@@ -234,19 +252,25 @@ class TableWriter:
         The result must not depend on how the rows were batched. Buffer sizes do depend on that, so the rows are
         measured by their serialized size, in fixed steps.
         """
-        arrow = self._arrow
         rows_max = min(self._rows, self.group_rows)
         if self._buffered_bytes >= GROUP_BYTES // 2:
-            table = arrow.Table.from_batches(self._batches, self._schema)
-            plain = arrow.schema([field.with_type(without_views(field.type)) for field in self._schema])
+            table = self._arrow.Table.from_batches(self._batches, self._schema)
             while self._measured + STEP_ROWS <= rows_max:
-                step = table.slice(self._measured, STEP_ROWS)
-                step = (step if plain == self._schema else step.cast(plain)).combine_chunks()
-                self._size += sum(map(arrow.ipc.get_record_batch_size, step.to_batches()))
+                self._size += self._serialized_size(table.slice(self._measured, STEP_ROWS))
                 self._measured += STEP_ROWS
                 if self._size >= GROUP_BYTES:
                     return self._measured
         return rows_max if rows_max == self.group_rows else 0
+
+    def size_of_step(self, batch: Batch) -> int:
+        """Returns how many bytes a batch of :class:`FixedBatches` would add to the size that ends a row group."""
+        batch = batch if batch.schema == self._schema else batch.cast(self._schema)
+        return self._serialized_size(self._arrow.Table.from_batches([batch], self._schema))
+
+    def _serialized_size(self, rows: Any) -> int:
+        plain = self._schema_without_views
+        rows = (rows if plain == self._schema else rows.cast(plain)).combine_chunks()
+        return sum(map(self._arrow.ipc.get_record_batch_size, rows.to_batches()))
 
     def abandon(self) -> None:
         """Closes the writer without writing any more bytes."""
@@ -264,11 +288,16 @@ class TableWriter:
         self._measured = 0
         self._size = 0
 
+    def flush(self) -> int:
+        """Writes the remaining rows as a row group, although it is not complete. Returns their number."""
+        self._append_built()
+        if rows := self._rows:
+            self._write(rows)
+        return rows
+
     def close(self) -> None:
         """Writes the remaining rows and the file's footer."""
-        self._append_built()
-        if self._rows:
-            self._write(self._rows)
+        self.flush()
         self._file.close()
 
     def _open(self, file: Any) -> Any:

@@ -6,7 +6,7 @@ in blocks at fixed offsets of the whole output, and Parquet and Arrow rows are r
 Each encoding has a class that passes its bytes to the next class, and the last writes to the sink::
 
     parts ─▶ _EscapedFile ─▶ _CompressedFile ─▶ PlainFile ─▶ sink          the first two only if they are wanted
-    parts ─▶ _TableFile ──────────────────────▶ PlainFile ─▶ sink
+    parts ─▶ TableFile ───────────────────────▶ PlainFile ─▶ sink          see :mod:`.table_file`
 
 Tasks copy ranges of a plain file into place in parallel (:mod:`mrcore.engine.parts.range_writer`). This includes
 standard output if it is at the end of a regular file, and neither in append mode nor shared with standard error. A
@@ -17,30 +17,23 @@ oldest pending parts when they exceed the memory budget or half of the free disk
 
 from __future__ import annotations
 
-import contextlib
 import os
 from collections import deque
 from typing import Protocol
-
-import msgspec
 
 from mrcore.engine.parts.text_part import read_range
 from mrcore.engine.spec import CopyText, PartWrite, TaskResult, TaskSpec, TextSource
 from mrcore.executors.base import Step
 from mrcore.formats.codecs.compression import compressed
-from mrcore.formats.registry import FORMATS
 from mrcore.formats.text.text_options import TextOptions
 from mrcore.runtime.stages.joined_parts import compressed_range_bytes, compression_specs, spans_of_pieces
 from mrcore.runtime.stages.stage_outputs import ranges_of, remove_file
 from mrcore.storage.filesystem.files import reading
-from mrcore.storage.inputs.mapped import open_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Iterable
 
-    from mrcore.formats.arrow.table_writer import TableWriter
-    from mrcore.formats.row_form import TableForm
     from mrcore.runtime.sinks.single import DescriptorSink, FileSink
     from mrcore.runtime.stages.stage_steps import StageSteps
 
@@ -68,7 +61,9 @@ def single_file(steps: StageSteps, stage: int, sink: FileSink | DescriptorSink) 
     lines = steps.graph.stages[stage].lines
     file: SingleFile = PlainFile(steps, stage, sink)
     if lines is not None and lines.table is not None:
-        return _TableFile(steps, stage, file, lines.table)
+        from mrcore.runtime.stages.table_file import TableFile
+
+        return TableFile(steps, stage, file, sink, lines.table)
     options = TextOptions(compression=sink.compression) if lines is None or lines.text is None else lines.text
     if options.compression:
         file = _CompressedFile(steps, stage, file, options.compression)
@@ -171,7 +166,10 @@ class _CompressedFile:
         self._pieces.append(part)
 
     def write(self, blocks: Iterable[bytes]) -> None:
-        self.take(_write_piece(self._steps, f"lines-{self._stage}-{len(self._pieces)}", PartWrite(), blocks))
+        with self._steps.open_part(f"lines-{self._stage}-{len(self._pieces)}", PartWrite()) as piece:
+            for block in blocks:
+                piece.write(block)
+        self.take(TaskResult(0, piece.path, 0, piece.size, 0, 0, piece.check))
 
     def finish(self) -> int:
         """Compresses the text, in the driver if it is small or there are no workers, and returns the file's size."""
@@ -189,74 +187,3 @@ class _CompressedFile:
             # would not match.
             steps.run(self._stage, Step("compress", specs), self._output.take, is_resumed=False)
         return self._output.finish()
-
-
-class _TableFile:
-    """Combines Arrow part files into one Parquet or Arrow file, writing each row group once it is complete.
-
-    Raises:
-        UsageError: pyarrow is missing.
-    """
-
-    def __init__(self, steps: StageSteps, stage: int, output: SingleFile, table: TableForm) -> None:
-        from mrcore.formats.arrow.arrow_library import import_pyarrow
-        from mrcore.formats.arrow.table_writer import FixedBatches
-
-        import_pyarrow()
-        self._steps = steps
-        self._stage = stage
-        self._output = output
-        self._table = table
-        self._batches = FixedBatches()
-        self._writer: TableWriter | None = None
-        self._gate = _DetachableOutput()
-
-    def take(self, part: TaskResult) -> None:
-        with self._writing() as writer, open_input(part.output) as fd:
-            for batch in self._batches.add_arrow_file(fd):
-                writer.add_batch(batch)
-        remove_file(part.output, self._steps.execution.disk)
-
-    def write(self, blocks: Iterable[bytes]) -> None:
-        target = PartWrite(table=msgspec.structs.replace(self._table, form="arrow"))
-        self.take(_write_piece(self._steps, f"merged-{self._stage}", target, blocks))
-
-    def finish(self) -> int:
-        with self._writing() as writer:
-            for batch in self._batches.flush():
-                writer.add_batch(batch)
-            writer.close()
-        return self._output.finish()
-
-    @contextlib.contextmanager
-    def _writing(self) -> Iterator[TableWriter]:
-        """Yields the table writer, created on first use, and connects it to the output for the duration."""
-        self._gate.output = self._output
-        try:
-            self._writer = self._writer or FORMATS[self._table.form].create(self._gate.pass_on, self._table.columns)
-            yield self._writer
-        finally:
-            self._gate.output = None
-
-
-class _DetachableOutput:
-    """Forwards a table writer's bytes to an output.
-
-    The output is attached only during writes, because a reference cycle through pyarrow is never collected.
-    """
-
-    def __init__(self) -> None:
-        self.output: SingleFile | None = None
-
-    def pass_on(self, data: memoryview) -> None:
-        # The output is None if the job has failed and pyarrow closes the file during garbage collection.
-        if self.output is not None:
-            self.output.write((bytes(data),))
-
-
-def _write_piece(steps: StageSteps, name: str, target: PartWrite, blocks: Iterable[bytes]) -> TaskResult:
-    """Writes lines to a file in the work directory, and returns a result as if a task had written it."""
-    with steps.open_part(name, target) as piece:
-        for block in blocks:
-            piece.write(block)
-    return TaskResult(0, piece.path, 0, piece.size, 0, 0, piece.check)

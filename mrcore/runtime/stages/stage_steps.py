@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.parts import open_part
-from mrcore.engine.spec import CopyText, PartWrite, RowSource
+from mrcore.engine.spec import CopyText, EncodeRows, PartWrite, RowSource
 from mrcore.errors import BadRecordError, with_code
 from mrcore.executors.base import with_last_specs
 from mrcore.formats.row_form import ColumnFiles
@@ -189,7 +189,7 @@ class StageSteps:
             step = self._with_memory_parts(stage, step)
         if delivery is not None and delivery.upload:
             step = _uploading(step, delivery.upload)
-        is_copy_step = bool(step.tasks) and isinstance(step.tasks[0].operator, CopyText)
+        is_copy_step = bool(step.tasks) and isinstance(step.tasks[0].operator, CopyText | EncodeRows)
         halves: tuple[list[TaskResult], list[TaskResult]] = ([], [])
         early_results: dict[int, TaskResult] = {}  # results that arrived before those of an earlier task
         next_task = 0
