@@ -282,13 +282,13 @@ def linux_tree(name: str, file_count: int, about: str) -> Corpus:
     return from_linux(name, name, about, write)
 
 
-def manuals(about: str) -> Corpus:
+def manuals(name: str, copies: int, about: str) -> Corpus:
     """Debian's translated manuals. Their origin lists the packages, and then the digest."""
 
     def make(target: Path) -> str:
         with tempfile.TemporaryDirectory(prefix="mrcore-manuals-", dir=target.parent) as folder:
             packages = translations.download(Path(folder))
-            translations.write_formats(packages, target)
+            translations.write_formats(packages, target, copies)
         digest, _ = measure(target)
         lines = [*[package.name for package in packages], digest]
         origin_of(target.with_suffix("")).write_text("\n".join(lines) + "\n")
@@ -300,7 +300,7 @@ def manuals(about: str) -> Corpus:
             raise CorpusError(f"{target} has no record of its digest in {origin}: remove it and run again")
         return origin.read_text().split()[-1]
 
-    return Corpus("manuals", "manuals", about, make, recorded)
+    return Corpus(name, name, about, make, recorded)
 
 
 JSONL = rows("jsonl", 20, "e613a8ebf0db75cd", "those of rows-20m, 683 MB")
@@ -336,7 +336,10 @@ CORPORA = (
     linux_source("linux-1g", GIB, f"real text: the files of Debian's {linux.PACKAGE} as one, 1 GiB"),
     linux_source("numbered-512m", 512 * MIB, "its lines as 'file number text', 512 MiB", is_numbered=True),
     linux_tree("tree-25k", 25_000, f"25,000 C files of {linux.PACKAGE} in their folders, about 300 MB"),
-    manuals("real text in many scripts: Debian's translated manuals, 140 MB, as text, JSON lines and Parquet"),
+    manuals("shifted-1g", 8, "eight copies of the manuals with shifted letters, 1.1 GB in 64 files of each format"),
+    manuals(
+        "manuals", 1, "real text in many scripts: Debian's translated manuals, 140 MB, as text, JSON lines and Parquet"
+    ),
 )
 
 if __name__ == "__main__":

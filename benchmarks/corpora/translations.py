@@ -9,6 +9,7 @@ import gzip
 import html
 import json
 import re
+import string
 import subprocess
 import tarfile
 from collections.abc import Iterator
@@ -39,10 +40,13 @@ def download(folder: Path) -> list[Path]:
     return [next(folder.glob(f"{package}_*.deb")) for package in PACKAGES]
 
 
-def write_formats(packages: list[Path], target: Path) -> None:
+def write_formats(packages: list[Path], target: Path, copies: int = 1) -> None:
     """Writes the same documents to the folders ``txt``, ``jsonl``, ``gz``, ``zst`` and ``parquet`` of ``target``.
 
     The files in ``gz`` have escapes for all but ASCII, as ``json.dumps`` writes by default. The others have UTF-8.
+
+    Each further copy of the documents has its ASCII letters shifted through the alphabet. It therefore adds new words
+    and lines in Latin scripts, and repeats most of those in the others.
     """
     import pyarrow
     import pyarrow.parquet
@@ -50,8 +54,9 @@ def write_formats(packages: list[Path], target: Path) -> None:
     for name in ("txt", "jsonl", "gz", "zst", "parquet"):
         (target / name).mkdir(parents=True)
     all_documents = documents(packages)
-    for index in range(FILE_COUNT):
-        rows = all_documents[index::FILE_COUNT]
+    for index in range(copies * FILE_COUNT):
+        copy, start = divmod(index, FILE_COUNT)
+        rows = shifted(all_documents[start::FILE_COUNT], copy)
         escaped = "".join(json.dumps(row) + "\n" for row in rows).encode()
         unescaped = "".join(json.dumps(row, ensure_ascii=False) + "\n" for row in rows).encode()
         (target / f"txt/{index}.txt").write_bytes("".join(row["text"] + "\n" for row in rows).encode())
@@ -59,6 +64,13 @@ def write_formats(packages: list[Path], target: Path) -> None:
         (target / f"gz/{index}.jsonl.gz").write_bytes(gzip.compress(escaped, compresslevel=6, mtime=0))
         (target / f"zst/{index}.jsonl.zst").write_bytes(pyarrow.Codec("zstd", 3).compress(unescaped, asbytes=True))
         pyarrow.parquet.write_table(pyarrow.Table.from_pylist(rows), target / f"parquet/{index}.parquet")
+
+
+def shifted(rows: list[dict[str, str]], shift: int) -> list[dict[str, str]]:
+    """Returns the rows with each ASCII letter replaced by the one that follows ``shift`` places later."""
+    lower = string.ascii_lowercase[shift:] + string.ascii_lowercase[:shift]
+    table = bytes.maketrans(string.ascii_letters.encode(), (lower + lower.upper()).encode())
+    return [{name: value.encode().translate(table).decode() for name, value in row.items()} for row in rows]
 
 
 def documents(packages: list[Path]) -> list[dict[str, str]]:

@@ -5,9 +5,12 @@
     benchmarks/jobs/bench_text.py DATA/manuals
     benchmarks/jobs/bench_text.py DATA/manuals --cases 'sort/*' '*/gz' words/txt=polars --rounds 5
     benchmarks/jobs/bench_text.py DATA/manuals --cases '*=all' --rounds 1
+    benchmarks/jobs/bench_text.py DATA/manuals --before OLD/bin/mrcore --mrcore NEW/bin/mrcore
 
 A case is VERB/FORMAT. It runs beside the program that FASTEST names, or beside those after "=": all, a peer, or a
 PEER/FORMULATION of text_peers.py. The last command shows whether FASTEST still holds for new releases of the peers.
+With --before, a case runs beside another installation of mrcore instead, and both must write the same bytes. The corpus
+shifted-1g has eight times the text, so that start-up does not hide the cost of each byte.
 """
 
 from __future__ import annotations
@@ -25,7 +28,8 @@ from xxhash import xxh3_64_intdigest
 sys.path.append(str(Path(__file__).resolve().parents[2]))
 
 from benchmarks.jobs.text_peers import PATTERN, TOP, command_of, formulations
-from benchmarks.timing import MRCORE, Report, absolute, benchmark, in_turns, option_parser, timed
+from benchmarks.timing import MRCORE, Check, Report, Run, absolute, benchmark, in_turns, option_parser, timed
+from mrcore.storage.outputs.partfile import file_check
 
 FORMATS = ("txt", "gz", "zst", "parquet")
 PEERS = {"chdb": "chdb", "duckdb": "DuckDB", "polars": "Polars", "gnu": "GNU tools"}
@@ -64,12 +68,27 @@ def main() -> None:
     parser = option_parser(__doc__)
     parser.add_argument("corpus", type=absolute, help="a folder with a folder for each format")
     parser.add_argument("--cases", nargs="+", default=["*"], metavar="GLOB[=PEER]", help="default: all")
+    parser.add_argument("--mrcore", type=absolute, metavar="PROGRAM", help="default: the one of this Python")
+    parser.add_argument("--before", type=absolute, metavar="PROGRAM", help="compare with this mrcore, not with peers")
     options = parser.parse_args()
+    mrcore = MRCORE if options.mrcore is None else (str(options.mrcore),)
     cases = select_cases(options.cases)
     with benchmark(options) as (scratch, report):
-        timed([*MRCORE, "wordcount", __file__], scratch, lambda _: None)  # compiles the modules
+        timed([*mrcore, "wordcount", __file__], scratch, lambda _: None)  # compiles the modules
         for (verb, form), programs in cases.items():
-            compare(verb, options.corpus / form, programs, options.rounds, scratch, report)
+            folder = options.corpus / form
+            commands = {"mrcore": [*mrcore, *our_arguments(verb, folder)]}
+            check: Check = SameAnswer(verb, form)
+            if options.before is None:
+                commands |= {program: command_of(program, verb, form, str(folder)) for program in programs}
+            else:
+                commands["before"] = [str(options.before), *our_arguments(verb, folder)]
+                check = SameBytes()
+            run = functools.partial(timed, scratch=scratch, check=check, inputs=[folder])
+            runs = in_turns(
+                {name: functools.partial(run, command) for name, command in commands.items()}, options.rounds
+            )
+            report_runs(f"{verb}/{form}", runs, report)
 
 
 def select_cases(choices: Sequence[str]) -> dict[tuple[str, str], list[str]]:
@@ -89,20 +108,15 @@ def select_cases(choices: Sequence[str]) -> dict[tuple[str, str], list[str]]:
     return cases
 
 
-def compare(verb: str, folder: Path, programs: Sequence[str], rounds: int, scratch: Path, report: Report) -> None:
-    form = folder.name
-    commands = {"mrcore": our_command(verb, folder)}
-    commands |= {program: command_of(program, verb, form, str(folder)) for program in programs}
-    run = functools.partial(timed, scratch=scratch, check=SameAnswer(verb, form), inputs=[folder])
-    runs = in_turns({name: functools.partial(run, command) for name, command in commands.items()}, rounds)
-    for program in programs:
-        report.add(f"{verb}/{form}", runs["mrcore"], PEERS[program.partition("/")[0]], runs[program])
-        pairs = zip(runs["mrcore"], runs[program], strict=True)
-        ratio = statistics.median(theirs["seconds"] / ours["seconds"] for ours, theirs in pairs)
-        print(f"{verb}/{form}: ratio {ratio:.2f} against {program}\n", flush=True)
+def report_runs(case: str, runs: dict[str, list[Run]], report: Report) -> None:
+    ours = runs.pop("mrcore")
+    for program, theirs in runs.items():
+        report.add(case, ours, PEERS.get(program.partition("/")[0], program), theirs)
+        ratio = statistics.median(other["seconds"] / own["seconds"] for own, other in zip(ours, theirs, strict=True))
+        print(f"{case}: ratio {ratio:.2f} against {program}\n", flush=True)
 
 
-def our_command(verb: str, folder: Path) -> list[str]:
+def our_arguments(verb: str, folder: Path) -> list[str]:
     form = folder.name
     words = VERBS[verb]
     if form != "txt" and verb == "sort":
@@ -113,7 +127,23 @@ def our_command(verb: str, folder: Path) -> list[str]:
         words = [*words, "--output-compression", "none"]
     elif form != "txt":
         words = [*words, "--field", "text"]
-    return [*MRCORE, *words, *map(str, sorted(folder.iterdir()))]
+    return [*words, *map(str, sorted(folder.iterdir()))]
+
+
+class SameBytes:
+    """Checks that every run writes the files of the first, with their list of removals and their report."""
+
+    def __init__(self) -> None:
+        self._first: dict[str, tuple[int, str]] = {}
+
+    def __call__(self, folder: Path) -> str | None:
+        out = folder / "out"
+        files = [out] if out.is_file() else [*out.glob("[!_.]*"), *out.glob("_re*")]
+        checks = {file.name: file_check(bytes(file)) for file in files}
+        self._first = self._first or checks
+        if not any(size for size, _ in checks.values()):
+            return "the output is empty"
+        return None if checks == self._first else "the output differs from that of the first run"
 
 
 class SameAnswer:

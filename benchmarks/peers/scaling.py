@@ -31,7 +31,7 @@ from mrcore.bench.measure import environment, files_in, measure, prepare
 
 sys.path.append(str(HERE.parents[1]))
 
-from benchmarks.corpora.documents import write_documents
+from benchmarks.corpora.documents import write_documents, write_lines
 
 CSV_ROW_BYTES = {"csv": 20.16, "users": 25.16}  # the means of the forms of rows.c
 
@@ -90,6 +90,10 @@ def sort_rows(mrcore: str, source: Path, workers: str) -> list[str | Path]:
     return [python_of(mrcore), HERE / "ask_mrcore.py", "rows", "sort", "output.csv", workers, f"rows={source}"]
 
 
+def sort_to_parquet(mrcore: str, source: Path, workers: str) -> list[str | Path]:
+    return [mrcore, "convert", source, "--sort", "text,id", "--single", "-j", workers, "-o", "output.parquet"]
+
+
 def remove_duplicates(mrcore: str, source: Path, workers: str) -> list[str | Path]:
     return [mrcore, "dedup", source, "-j", workers, "-o", "output/"]
 
@@ -108,6 +112,9 @@ WORKLOADS = {
     "sort_by": Workload("rows", 6, sort_rows, "output.csv"),
     "dedup": Workload("zipf", 1, remove_duplicates, document_files=64),
     "dedup_file": Workload("zipf", 1, remove_duplicates, document_files=1),
+    "dedup_lines": Workload("lines", 9, remove_duplicates, document_files=64),
+    "dedup_lines_file": Workload("lines", 9, remove_duplicates, document_files=1),
+    "sort_parquet": Workload("zipf", 1, sort_to_parquet, "output.parquet", document_files=64),
     "near": Workload("zipf", 1, remove_near_duplicates, document_files=64),
 }
 
@@ -204,7 +211,8 @@ def generate(workload: Workload, mib: int, work: Path) -> Path:
     with source.open("wb") as out:
         subprocess.run([program, *size, str(workload.seed)], stdout=out, check=True)
     if workload.document_files:
-        write_documents(source, work / "input", workload.document_files)
+        write = write_lines if workload.generator == "lines" else write_documents
+        write(source, work / "input", workload.document_files)
         source.unlink()
         if workload.is_compressed:
             subprocess.run(["gzip", "--fast", "--recursive", work / "input"], check=True)

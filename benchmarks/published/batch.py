@@ -139,6 +139,9 @@ _SERIAL_JOBS = {
     "dedup": "exact dedup, 64 files",
     "near": "near dedup, 64 files",
     "dedup_file": "exact dedup, one file",
+    "dedup_lines": "exact dedup of short lines, 64 files",
+    "dedup_lines_file": "exact dedup of short lines, one file",
+    "sort_parquet": "sort of documents into one Parquet file",
 }
 _SERIAL_SHARE = "{serial_percent} % of {cpu_s} is serial; the driver takes {driver_percent} %"
 SERIAL = Measurement(

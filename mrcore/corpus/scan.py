@@ -16,6 +16,7 @@ from mrcore.base.skip_limit import SKIPS_MAX
 from mrcore.corpus.fields import joined_text, parts_of, single_text
 from mrcore.corpus.filters import filter_of, model_columns_read_by
 from mrcore.corpus.job import EXTRACTION_BYTES, TASK_MEMORY_MIN
+from mrcore.corpus.kept_text import open_text
 from mrcore.corpus.lines import FAULTS, NO_TEXT, LineReader, LineWriter, missing_field_hint
 from mrcore.corpus.masking import count_masked
 from mrcore.corpus.pieces import Kind
@@ -37,7 +38,7 @@ from mrcore.corpus.steps import (
 )
 from mrcore.corpus.task import FIRST, LOG, OWN, SUMMARY
 from mrcore.corpus.values import canonical, partition_value_json, rank_of, utf8_of, value_of
-from mrcore.engine.scan.unpacking import held_by_unpacking, plain, sequential
+from mrcore.engine.scan.unpacking import held_by_unpacking, plain
 from mrcore.engine.skipped_rows import TEXT_BYTES, SkippedRow, failure_reason
 from mrcore.engine.spec import RowSource, ShuffleWrite
 from mrcore.errors import BadRecordError, InputError, UsageError, shown
@@ -265,8 +266,10 @@ class Scan:
             self.reader = WarcReader(self) if self._job.extracts == "warc" else FilesReader(self)
             return
         # A where() step has its own reader, and two readers cannot share a stream that is decompressed on the fly.
-        open_span = plain if any(isinstance(step, Where) for step in self._job.filters) else sequential
-        span = stack.enter_context(open_span(planned, self.source, self.task.env))
+        if any(isinstance(step, Where) for step in self._job.filters):
+            span = stack.enter_context(plain(planned, self.source, self.task.env))
+        else:
+            span = stack.enter_context(open_text(self.task, planned, self.source))
         self.span = span
         fd = stack.enter_context(open_input(span.place, span.state))
         if not isinstance(form := self.source.form, Columnar):

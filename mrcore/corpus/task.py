@@ -89,6 +89,8 @@ class Arguments(msgspec.Struct, frozen=True, omit_defaults=True):
             empty if those rows have not been counted.
         ranges: by kind, the files of which the task writes a range instead of a file of its own.
         reports_sizes: whether the driver needs the sizes of the duplicates in order to compute such ranges.
+        kept_text: the start of the names under which the texts of compressed files are kept, or empty bytes; and how
+            many times larger than its file a kept text may be.
         defers_sync: whether the driver syncs the output files, so that the worker can begin its next task.
     """
 
@@ -110,6 +112,7 @@ class Arguments(msgspec.Struct, frozen=True, omit_defaults=True):
     places: tuple[tuple[int, bytes], ...] = ()
     ranges: dict[str, FileRange] = {}
     reports_sizes: bool = False
+    kept_text: tuple[bytes, int] = (b"", 0)
     defers_sync: bool = False
 
 

@@ -34,7 +34,9 @@ EVERY_JOB = (
     *KINDS["text"].modules,  # the readers and the shuffles of all other kinds use most of what these import
 )
 ROWS = KINDS["aggregate"].modules
-COLUMNAR = (*ROWS, "engine.scan.parquet_rows", "engine.scan.pushdown", "engine.expr.expression_types")
+TEXT_COLUMN = ("engine.scan.row_reader", "engine.scan.row_boundaries")  # all that a text stage needs of ROWS
+PARQUET = ("engine.scan.parquet_rows", "engine.scan.pushdown", "engine.expr.expression_types")
+COLUMNAR = (*ROWS, *PARQUET)
 BY_PYARROW = (PYARROW, *COLUMNAR, "engine.scan.table_rows", "formats.parquet.pyarrow_reader")
 FUNCTIONS = KINDS["operators"].modules
 ROW_STAGES = (
@@ -106,12 +108,13 @@ def modules_of(
         names += ["engine.text.regex", "engine.regex.tokens"]
     if any(isinstance(read, Text) and read.keys.ngrams for read in reads):
         names += ["kernels.text.ngrams"]
-    if any(read.form is not None for read in reads):
-        names += ROWS
+    for read in reads:
+        if read.form is not None:
+            names += TEXT_COLUMN if isinstance(read, Text) else ROWS
     if any(isinstance(read.form, Columnar) for read in reads):
-        names += BY_PYARROW if needs_pyarrow else COLUMNAR
+        names += BY_PYARROW if needs_pyarrow else PARQUET
     if any(stage.table for stage in graph.stages):
-        names += [PYARROW, "engine.parts.table_part", "formats.parquet.pyarrow_reader"]
+        names += [PYARROW, "engine.parts.table_part", "engine.parts.row_groups", "formats.parquet.pyarrow_reader"]
     if FUNCTIONS[0] in names and ROWS[0] in names:
         names += ROW_STAGES
     if any(stage.merge or stage.sources[0].sides for stage in graph.stages):

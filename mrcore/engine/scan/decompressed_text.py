@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import RowSource, Span
 
+    OnText = Callable[[memoryview, int], None]
+
 UNKNOWN_SIZE = 1 << 62  # a placeholder for the decompressed size until the end of the text is reached
 # Larger than a reader's first read, so that the reader knows whether that read covers the whole text.
 HEAD_BYTES = (1 << 20) + 1
@@ -30,7 +32,11 @@ _STEP_BYTES = 256 << 10  # most libraries return a new object for each call, whi
 
 @contextlib.contextmanager
 def decompressed(
-    packed: Span, rows: RowSource | None, encoding: str, on_estimate: Callable[[int], None]
+    packed: Span,
+    rows: RowSource | None,
+    encoding: str,
+    on_estimate: Callable[[int], None],
+    on_text: OnText | None = None,
 ) -> Iterator[Span]:
     """Yields a span over the decompressed text of a file; see :func:`mrcore.engine.scan.unpacking.sequential`.
 
@@ -38,7 +44,7 @@ def decompressed(
     fails. A malformed row may be caused by corruption, in which case the corruption is reported instead.
     """
     with contextlib.ExitStack() as files:
-        text = _DecompressedText(packed, rows, encoding, on_estimate, files)
+        text = _DecompressedText(packed, rows, encoding, on_estimate, on_text, files)
         with virtual_file(text.read) as path:
             force_setattr(text.span, "file", path)
             try:
@@ -64,6 +70,7 @@ class _DecompressedText:
         rows: RowSource | None,
         encoding: str,
         on_estimate: Callable[[int], None],
+        on_text: OnText | None,
         files: contextlib.ExitStack,
     ) -> None:
         self.span = replace(packed, start=0, stop=UNKNOWN_SIZE, size=UNKNOWN_SIZE, raw=True, state=None, rows=0)
@@ -71,6 +78,7 @@ class _DecompressedText:
         self._packed = packed
         self._encoding = encoding
         self._on_estimate = on_estimate
+        self._on_text = on_text
         self._files = files
         # The row reader reports a truncated file only when it reaches the end, because a job may need just the first
         # rows.
@@ -127,6 +135,8 @@ class _DecompressedText:
             self._expects_cut = True  # restart, because the faster gzip reader loses the last text before a truncation
             self._rewind()
             return 0
+        if self._on_text is not None:
+            self._on_text(view[:count], self._offset)
         self._offset += count
         if not count:
             force_setattr(self.span, "stop", self._offset)

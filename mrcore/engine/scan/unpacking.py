@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from mrcore.engine.environment import TaskEnv
+    from mrcore.engine.scan.decompressed_text import OnText
     from mrcore.engine.scan.pieces import Piece
     from mrcore.engine.spec import Span
     from mrcore.engine.text.keys import KeyFeed
@@ -54,7 +55,11 @@ _PAUSES_S = (0.001, 0.05)  # the initial and the maximum interval between polls 
 
 
 def sequential(
-    span: Span, source: TextSource | RowSource, env: TaskEnv, on_estimate: Callable[[int], None] = lambda size: None
+    span: Span,
+    source: TextSource | RowSource,
+    env: TaskEnv,
+    on_estimate: Callable[[int], None] = lambda size: None,
+    on_text: OnText | None = None,
 ) -> contextlib.AbstractContextManager[Span]:
     """Returns a context that yields a span of uncompressed text, for a single reader that only reads forward.
 
@@ -65,13 +70,14 @@ def sequential(
 
     Args:
         on_estimate: called after each read of such a file, with the estimated size of its text.
+        on_text: called with each block of such a file's text as it is decompressed, and with its offset.
     """
 
     def on_read(size: int) -> None:
         env.progress(0)  # raises if the task has been cancelled
         on_estimate(size)
 
-    return _open_uncompressed(span, source, env, on_read)
+    return _open_uncompressed(span, source, env, on_read, on_text)
 
 
 def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> contextlib.AbstractContextManager[Span]:
@@ -86,7 +92,11 @@ def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> contextli
 
 @contextlib.contextmanager
 def _open_uncompressed(
-    span: Span, source: TextSource | RowSource, env: TaskEnv, on_sequential_read: Callable[[int], None] | None
+    span: Span,
+    source: TextSource | RowSource,
+    env: TaskEnv,
+    on_sequential_read: Callable[[int], None] | None,
+    on_text: OnText | None = None,
 ) -> Iterator[Span]:
     """Yields a span with the uncompressed text of ``span``.
 
@@ -104,12 +114,12 @@ def _open_uncompressed(
         with memory_file() as file:
             size = file.write(text)
             del text
-            yield _span_in(file.fileno(), span, 0, size, 0, "")
+            yield span_in(file.fileno(), span, 0, size, 0, "")
         return
     if on_sequential_read is not None and span.piece is None and span.packing != STREAM and not is_columnar:
         from mrcore.engine.scan.decompressed_text import decompressed
 
-        with decompressed(span, rows, stated_encoding(source), on_sequential_read) as text_span:
+        with decompressed(span, rows, stated_encoding(source), on_sequential_read, on_text) as text_span:
             yield text_span
         return
     with contextlib.ExitStack() as stack:
@@ -119,7 +129,7 @@ def _open_uncompressed(
         if driver_piece is not None:
             stack.callback(os.close, driver_piece[0])
         fd, piece = driver_piece or _unpack(stack, span, source, env)
-        yield _span_in(fd, span, *piece)
+        yield span_in(fd, span, *piece)
 
 
 def stated_encoding(source: TextSource | RowSource) -> str:
@@ -146,7 +156,7 @@ def _with_packing(span: Span, rows: RowSource | None, encoding: str) -> Span:
     return span if kind_of(packing) == kind_of(span.packing) else msgspec.structs.replace(span, packing=packing)
 
 
-def _span_in(fd: int, span: Span, start: int, stop: int, rows: int, cut: str) -> Span:
+def span_in(fd: int, span: Span, start: int, stop: int, rows: int, cut: str) -> Span:
     """Returns a copy of ``span`` that reads bytes ``start`` to ``stop`` of the decompressed file ``fd``."""
     return msgspec.structs.replace(
         span,

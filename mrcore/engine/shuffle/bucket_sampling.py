@@ -15,7 +15,7 @@ from bisect import bisect_left
 
 from mrcore.base.config import KIB, MIB
 from mrcore.base.tuples import NamedTuple
-from mrcore.engine.shuffle.sampling import open_places, sample_keys
+from mrcore.engine.shuffle.sampling import keys_in, open_places, sample_keys
 from mrcore.engine.spec import Buckets
 
 TYPE_CHECKING = False
@@ -41,6 +41,7 @@ PLACE_PRIMES = (53, 139, 263, 521)
 PLACES_OF_OBJECTS = 32  # the maximum in an object store, where each sampled offset costs a request
 TOKEN_BYTES = 12  # the approximate size of a token, including its separator
 RECORD_WEIGHT = 32  # sorting a record costs about as much as this many more bytes of its key
+LONG_KEY_FACTOR = 6
 # The first bytes in UTF-8 of Greek, Cyrillic, Hebrew, Arabic, and the scripts of South and East Asia.
 SCRIPT_LEADS = b"\xce\xcf\xd0\xd1\xd7\xd8\xd9\xe0\xe1\xe3\xe4\xe5\xe6\xe7\xe8\xe9\xea\xeb\xec\xed"
 LINE_WINDOW = 2 * KIB  # the bytes first read at a sampled offset; quadrupled until they contain a line
@@ -76,23 +77,35 @@ def buckets_of_words(inputs: Sequence[Input], keys: KeyExtraction, layout: Layou
     if (layout.by_hash or layout.parts == 1) and any(source.copy for source in inputs):
         place_count = min(place_count, PLACES_OF_OBJECTS)
     bytes_per_place = max(256, OVERSAMPLING * TOKEN_BYTES * range_count // max(1, place_count))
-    sample = sample_keys(inputs, keys, place_count, bytes_per_place)
     if layout.is_free:
-        return buckets_of_sample(sample, layout, input_bytes, is_from_starts=any(source.packing for source in inputs))
+        is_from_starts = any(source.packing for source in inputs)
+        if keys.tokenizer == "lines":  # a window must hold several, and its first is cut, so that it sorts elsewhere
+            places = open_places(inputs, place_count, KIB, keys.recoding or "")
+            sample = keys_in((place.read(KIB).split(b"\n", 1)[-1] for place in places), keys)
+        else:
+            sample = sample_keys(inputs, keys, place_count, bytes_per_place)
+        return buckets_of_sample(sample, keys, layout, input_bytes, is_from_starts=is_from_starts)
+    sample = sample_keys(inputs, keys, place_count, bytes_per_place)
     sampled = [(key[:KEY_MAX], 0, 0) for key in sorted(sample)]
     return _buckets(
         sampled, range(1, len(sample) + 1), min(range_count, len(sample) // OVERSAMPLING), layout, input_bytes
     )
 
 
-def buckets_of_sample(sample: Iterable[bytes], layout: Layout, input_bytes: int, *, is_from_starts: bool) -> Buckets:
+def buckets_of_sample(
+    sample: Iterable[bytes], extraction: KeyExtraction, layout: Layout, input_bytes: int, *, is_from_starts: bool
+) -> Buckets:
     """Returns range buckets that each hold about the same bytes of the sampled distinct keys.
 
     Args:
         is_from_starts: the keys come only from the starts of files or row groups. Other languages may follow, so the
             scripts that the sample lacks get buckets too.
     """
-    weights = {key[:KEY_MAX]: len(key) + RECORD_WEIGHT for key in sample}
+    # Most short words of a sample recur and are combined, whereas long ones, as in Chinese text, remain distinct.
+    factor_max = 1 if extraction.tokenizer == "lines" else LONG_KEY_FACTOR
+    weights = {
+        key[:KEY_MAX]: RECORD_WEIGHT + len(key) * min(factor_max, 1 + len(key) // RECORD_WEIGHT) for key in sample
+    }
     range_count = min(count_ranges(input_bytes, layout), len(weights) // 2)
     if is_from_starts and range_count > 1:
         seen = {key[:1] for key in weights}

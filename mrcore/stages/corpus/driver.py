@@ -82,9 +82,11 @@ from mrcore.runtime.skipped import AllSkipped, skipped_of
 from mrcore.runtime.stages.delivery import listed_parts
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.stages.corpus.plan import CorpusStage, tmp_bytes
+from mrcore.storage.filesystem.removal import remove_files
 from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
 from mrcore.storage.inputs.mapped import open_input
 from mrcore.storage.inputs.remote_files import is_remote
+from mrcore.storage.intermediate.work_files import KEPT_TEXT
 from mrcore.storage.outputs.partfile import read_part
 
 TYPE_CHECKING = False
@@ -189,6 +191,7 @@ class Passes(StageTasks):
         if job.extracts and not job.is_verbatim:
             warn_about_suspicious_files(job.extracts, self.corpus)
         with contextlib.ExitStack() as stack:
+            stack.callback(self._remove_kept_text)
             if self.delivery is None:
                 self._output = IntermediateOutput(job, self.report, self.steps, self.index, self.corpus)
             else:
@@ -308,6 +311,26 @@ class Passes(StageTasks):
     def _table_bytes(self) -> int:
         """Returns the memory limit of a union-find forest or an n-gram index. It stays fixed if the job resumes."""
         return self._persist_decision("table", min(TABLE_MAX, self.steps.grant.memory // TABLE_SHARE))
+
+    @functools.cached_property
+    def _kept_text(self) -> tuple[bytes, int]:
+        """``Arguments.kept_text``. Texts are kept only if they stay in the page cache, and leave most of the disk."""
+        steps = self.steps
+        packed = [file for file in self.corpus.splits.inputs if file.packing]
+        is_unlimited = steps.options.cluster is None and steps.execution.disk.limit is None
+        if not (packed and is_unlimited) or self.job.extracts or isinstance(self.job.form, Columnar):
+            return b"", 0
+        disk = os.statvfs(self._work.path)
+        bytes_max = min(resources.available_memory() // 2, disk.f_bavail * disk.f_frsize // 4)
+        if sum(file.bytes for file in packed) > bytes_max:
+            return b"", 0
+        return b"%b%d-" % (KEPT_TEXT, self.index), bytes_max // max(1, sum(file.size or 0 for file in packed))
+
+    def _remove_kept_text(self) -> None:
+        """Removes the texts that the last pass has not removed itself."""
+        if prefix := self._kept_text[0]:
+            folder = self._work.path
+            remove_files([os.path.join(folder, name) for name in os.listdir(folder) if name.startswith(prefix)])
 
     def _can_read_again(self) -> bool:
         """Returns whether tasks can cheaply reread any input line, so that a shuffle needs only references to lines.
@@ -485,6 +508,8 @@ class Passes(StageTasks):
         files = self._sources[source]
         is_first = bool(source) or self._logged < 0
         fields |= {"first_task": self._first_task(source), "logged": -1 if source else self._logged}
+        if not source:
+            fields["kept_text"] = self._kept_text
         shared_arguments = self.arguments(**fields)
 
         def spec_of(number: int, task: int) -> TaskSpec:

@@ -131,7 +131,7 @@ def _buckets_of_column(tasks: TextTasks, layout: Layout) -> Buckets | None:
         if range_count > 1
         else ()
     )
-    return buckets_of_sample(sample, layout, splits.text_bytes, is_from_starts=is_from_starts)
+    return buckets_of_sample(sample, tasks.text.keys, layout, splits.text_bytes, is_from_starts=is_from_starts)
 
 
 def _has_parts(steps: StageSteps, index: int) -> bool:

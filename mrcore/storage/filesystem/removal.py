@@ -28,7 +28,7 @@ _LEFTOVER = rb"\.(?:nfs|fuse_hidden|smb|__smb|__afs)[0-9A-Fa-f]{4,}|\.mrcore-tra
 _IN_USE = (errno.ENOTEMPTY, errno.EEXIST, errno.EBUSY)
 _PAUSES_S = (0.001, 0.004, 0.02)  # a placeholder disappears shortly after close() returns
 # remove_files() starts one thread per this many bytes of files.
-_THREAD_BYTES = 32 << 20
+_THREAD_BYTES = 16 << 20
 _THREADS_MAX = 16
 
 
@@ -133,21 +133,24 @@ def _remove_in_use(path: bytes) -> None:
         os.rename(path, os.urandom(8).hex(), dst_dir_fd=fd)
 
 
-def remove_files(paths: Iterable[bytes]) -> int:
+def remove_files(paths: Iterable[bytes], dir_fd: int | None = None) -> int:
     """Removes files, ignoring missing ones, and returns their total size in bytes.
 
     Freeing cached pages takes a tenth of a second for each GiB, so several threads remove large files.
+
+    Args:
+        dir_fd: the directory to which the paths are relative, if it is not the current one.
     """
     sizes: dict[bytes, int] = {}
     for path in paths:
         with contextlib.suppress(FileNotFoundError):
-            sizes[path] = os.path.getsize(path)
+            sizes[path] = os.stat(path, dir_fd=dir_fd).st_size
     remaining = list(sizes)
 
     def remove() -> None:
         with contextlib.suppress(IndexError, OSError):  # the final loop retries and raises any error
             while True:
-                os.unlink(remaining.pop())
+                os.unlink(remaining.pop(), dir_fd=dir_fd)
 
     thread_count = min(len(remaining), sum(sizes.values()) // _THREAD_BYTES, _THREADS_MAX, os.cpu_count() or 1)
     threads = [threading.Thread(target=remove, daemon=True) for _ in range(thread_count if thread_count > 1 else 0)]
@@ -159,5 +162,5 @@ def remove_files(paths: Iterable[bytes]) -> int:
             thread.join()
     for path in sizes:
         with contextlib.suppress(FileNotFoundError):
-            os.unlink(path)
+            os.unlink(path, dir_fd=dir_fd)
     return sum(sizes.values())

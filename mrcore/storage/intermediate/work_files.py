@@ -18,7 +18,7 @@ from mrcore.base.tuples import NamedTuple
 from mrcore.errors import OutputExistsError, reason, shown
 from mrcore.storage.filesystem.files import closing_fd
 from mrcore.storage.filesystem.ownership import open_own_folder, others_may_write, why_not_own
-from mrcore.storage.filesystem.removal import is_leftover, remove_empty, remove_tree
+from mrcore.storage.filesystem.removal import is_leftover, remove_empty, remove_files, remove_tree
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ SOCKET = b"socket"
 _FILES = (
     rb"(?:lock|disk|identity|socket|documents|items-\d+|program-\d+|best-\d+|merged-\d+|typed-\d+|copy-\d+|result|final|done"
     rb"|failed|result-id|tables|steps-\d+|ranges-\d+|lines-\d+-\d+|data-.+|text-(?:lock|[0-9a-f]{32})(?:\.text|\.asked)?"
-    rb"|output-\d+-(?:\d+|removed)|(?:old-)?(?:_SUCCESS|_manifest\.json|_identity|_skipped\.jsonl)|old-part-\d+|moves"
+    rb"|kept-\d+-\d+|output-\d+-(?:\d+|removed)|(?:old-)?(?:_SUCCESS|_manifest\.json|_identity|_skipped\.jsonl)|old-part-\d+|moves"
     rb"|cluster(?:-\d+(?:-m)?)?|sent-[0-9a-f]+|j[0-9a-f]{24}-p\d[0-9a-z.@-]*"  # files of cluster jobs
     rb"|items|number|top|piece-\d+)(?:\.new|\.merge-\d+)?"  # mrcore 0.2 used the last four
 )
@@ -38,6 +38,8 @@ FAILED = b"failed"
 """Exists while the work is that of a failed run. It is removed last too, because it lets any run remove the rest."""
 MOVES = b"moves"
 """Lists the files that were about to be published in directories; see :mod:`mrcore.runtime.sinks.publication`."""
+KEPT_TEXT = b"kept-"
+"""The prefix for cached text of compressed input. It has no checksum, so it is never used by a later run."""
 SHARED = "output-"
 """The prefix for output files that several tasks fill."""
 OLD = b"old-"
@@ -149,6 +151,8 @@ def remove_known(fd: int, path: bytes, but: bytes = b"") -> None:
     Raises:
         OSError: something cannot be removed.
     """
+    with contextlib.suppress(OSError):  # the loop below removes the rest, and reports any error
+        remove_files([name for name in _names(fd) if kind_of_file(name) is FileKind.FINAL], fd)
     for name in sorted(_names(fd), key=lambda name: name in (DONE, FAILED)):
         if kind_of_file(name) is FileKind.JOURNAL:
             _remove_journal(fd, path, name)
@@ -168,6 +172,8 @@ def remove_steps(fd: int, path: bytes, but: Container[int]) -> None:
     for name in _names(fd):
         if _is_program_folder(name):  # left by a killed attempt, whose number a resumed job may reuse
             remove_tree(os.path.join(path, name), ignore_errors=True)
+        if name.startswith(KEPT_TEXT):
+            os.unlink(name, dir_fd=fd)
         if (results := re.fullmatch(rb"cluster-(\d+)(?:-m)?", name)) and int(results[1]) not in but:
             os.unlink(name, dir_fd=fd)
         kind = kind_of_file(name)
