@@ -504,12 +504,18 @@ def write_identity(path: bytes, identity: Identity) -> None:
     Raises:
         OutputExistsError, DiskFullError: see :func:`mrcore.storage.filesystem.sealed.write_sealed`.
     """
-    write_sealed(path, msgspec.msgpack.encode(identity))
+    write_sealed(path, _encode(identity))
 
 
 def seal_identity(identity: Identity) -> bytes:
     """Returns the bytes of the file that :func:`write_identity` writes."""
-    return seal(msgspec.msgpack.encode(identity))
+    return seal(_encode(identity))
+
+
+def _encode(identity: Identity) -> bytes:
+    # The map of a struct has a header large enough for all its fields, so a new field would change every file.
+    fields = msgspec.msgpack.decode(msgspec.msgpack.encode(identity), type=dict[str, msgspec.Raw])
+    return msgspec.msgpack.encode(fields)
 
 
 def read_identity(path: bytes, *, own: bool = True) -> Identity | None:

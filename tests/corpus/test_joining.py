@@ -55,7 +55,7 @@ def steps(monkeypatch):
         return halves
 
     monkeypatch.setattr(StageSteps, "run", recorded)
-    monkeypatch.setattr(corpus_driver, "DRIVER_REMOVALS_BYTES_MAX", 0)
+    monkeypatch.setattr(corpus_driver, "SIZES_MAX", 0)  # so that tasks do not learn their final offsets
     return finished
 
 
@@ -67,7 +67,7 @@ def test_tasks_join_the_records_and_the_reports(steps, executor, ending):
     options = {"by": "site", "compression": "gzip" if ending.endswith(".gz") else "auto"}
     docs.write_like("whole/", split="file", executor=mr.Inline(), **options)
     docs.write_like("out/", split=SPLIT, executor=executor, **options)
-    assert [name for name, *_ in steps[-3:]] == ["write", "join", "removed"]
+    assert [name for name, *_ in steps[-2:]] == ["write", "join"]
     assert contents("out") == contents("whole")
     assert [line["id"] for line in listed("out")] == removed
     if ending == "parquet":

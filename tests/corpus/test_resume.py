@@ -23,7 +23,6 @@ from mrcore.stages.corpus import driver as corpus_driver
 
 runpy.run_path({killed_crawl.__file__!r})["kill_in"](sys.argv[1])
 corpus_driver.TABLE_MAX = int(sys.argv[2])
-corpus_driver.DRIVER_REMOVALS_BYTES_MAX = 0
 sys.exit(main(sys.argv[3:]))
 """
 
@@ -41,7 +40,7 @@ sys.exit(main(sys.argv[3:]))
                 "check",
                 "write",
                 "join",
-                "removed",
+                "_removed.jsonl",
                 "_report.json",
                 "_SUCCESS",
             ],
@@ -68,6 +67,33 @@ def test_near_dedup_is_killed_in_each_step(shell, table, phases):
         assert number < 8 or {"write", "join"}.isdisjoint(done.stdout.split()), phase
     assert contents("out") == contents("whole")
     assert shell.run(*words, "out", "--resume", "--seed", "1").failed(4, "--seed is 1, was 0")
+
+
+@pytest.mark.parametrize("options", [(), ("--keep", "longest", "--against", "old"), ("--output-compression", "gzip")])
+def test_exact_dedup_is_killed_in_each_step(shell, options):
+    texts = near_copies(900, length=10)
+    write_corpus("in", texts * 2)
+    write_corpus("old", texts[::50])
+    words = "dedup", *options, "--split", "20K", "in", "-o"
+    assert shell.run(*words, "whole").status == 0
+    for number, phase in enumerate(["hash", "compare", "write", "_removed.jsonl", "_report.json", "_SUCCESS", "none"]):
+        command = [
+            sys.executable,
+            "-P",
+            "-c",
+            KILLED,
+            phase,
+            "1000",
+            *words,
+            "out",
+            "--resume",
+            "-j",
+            str(2 + number % 3),
+        ]
+        done = subprocess.run(command, env=shell.env, capture_output=True, start_new_session=True, check=False)
+        assert done.returncode == (0 if phase == "none" else -9) and shell.gone(60), (phase, done.stderr)
+        assert number < 3 or {b"hash", b"compare"}.isdisjoint(done.stdout.split()), phase
+    assert contents("out") == contents("whole")
 
 
 @pytest.mark.parametrize("ending", ["!", "?"])

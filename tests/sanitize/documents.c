@@ -43,6 +43,22 @@ static void check_normalization(const uint8_t *text, size_t size, dice *dice)
     free(tight);
 }
 
+/* The search for line ends ignores the line ends in the slack, and stays within its array. */
+static void check_line_ends(const mr_dispatch *cpu, const uint8_t *text, size_t size)
+{
+    size = size < MR_DOCUMENT_WINDOW ? size : MR_DOCUMENT_WINDOW;
+    uint8_t *tight = fresh(size + MR_DOCUMENT_SLACK);
+    uint16_t *ends = fresh((MR_DOCUMENT_WINDOW + 4) * sizeof *ends);
+    memset(tight, '\n', size + MR_DOCUMENT_SLACK);
+    memcpy(tight, text, size);
+    size_t count = mr_document_line_ends(cpu->mask, tight, size, ends), seen = 0;
+    for (size_t i = 0; i < size; i++)
+        if (text[i] == '\n')
+            CHECK(seen < count && ends[seen++] == i + 1);
+    CHECK(seen == count);
+    free(tight), free(ends);
+}
+
 static void check_text(const mr_dispatch *cpu, const uint8_t *text, size_t size, dice *dice)
 {
     uint8_t *line = fresh(6 * size + 9 + MR_DOCUMENT_SLACK);
@@ -66,6 +82,7 @@ static void check_text(const mr_dispatch *cpu, const uint8_t *text, size_t size,
     CHECK(!memcmp(signatures[0], signatures[1], 2 * minhash->hashes));
     mr_hash128 hash = cpu->shingles->hash(text, size), wanted = mr_hash_xxh3_128(text, size);
     CHECK(hash.low == wanted.low && hash.high == wanted.high);
+    check_line_ends(cpu, text, size);
     check_grams(cpu, words, text, size, dice);
     check_normalization(text, size - (size && roll(dice, 2)), dice);
     free(line), free(tight), free(out), free(words), free(minhash);

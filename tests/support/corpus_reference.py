@@ -107,18 +107,23 @@ def batch_of(lines, names=(b"id", b"text")):
     return batch
 
 
-class _Run:
+class MemoryRuns:
+    """Takes the place of a run file."""
+
     def __init__(self):
-        self.partitions = {}
+        self._runs = collections.defaultdict(list)
 
     def begin(self):
-        self.blocks = []
+        self._blocks = []
 
     def block(self, data):
-        self.blocks.append(bytes(data))
+        self._blocks.append(bytes(data))
 
     def end(self, partition, count):
-        self.partitions[partition] = self.blocks
+        self._runs[partition].append(self._blocks)
+
+    def records(self, partition):
+        return Records(BucketReader(self._runs[partition] or [[]], 1 << 23, 1 << 18, 1 << 16))
 
 
 def shuffled(add):
@@ -127,11 +132,10 @@ def shuffled(add):
 
 
 def partitions_of(add, count):
-    (writer := BucketWriter((count, 8 << 20))).begin(run := _Run())
+    (writer := BucketWriter((count, 8 << 20))).begin(runs := MemoryRuns())
     add(writer)
     writer.finish()
-    runs = [[run.partitions.get(partition, [])] for partition in range(count)]
-    return [Records(BucketReader(blocks, 1 << 18, 1 << 18, 1 << 16)) for blocks in runs]
+    return [runs.records(partition) for partition in range(count)]
 
 
 def decoded(texts):

@@ -2,7 +2,7 @@
 
 :mod:`mrcore.runtime.stages.table_file` plans them. An encoding task writes a file of this form::
 
-    file := pages msgpack          the pages of its row groups, and their mrcore.formats.parquet.parquet_splice.CutFooter
+    file := pages msgpack    the pages of its row groups, and their mrcore.formats.parquet.parquet_splice.CutFooter
 """
 
 from __future__ import annotations

@@ -32,6 +32,8 @@ if TYPE_CHECKING:
 
 # The memory budget of the reader, and of the table that collects the sampled keys.
 MEMORY = 32 << 20
+SORTED_LINES_MIN = 8  # fewer may be in order by chance
+KEYS_PER_SORTED_LINE = 2
 TEXT_BYTES = 32 << 10  # the maximum bytes of text sampled from one batch
 ROW_GROUPS = 8  # the minimum number of row groups to sample, if available; each costs a few milliseconds
 # Errors that only exclude rows from the sample; a task may have the memory for a longer row.
@@ -66,6 +68,7 @@ class RowKeys(msgspec.Struct, frozen=True):
         folder: the directory of the job's files.
         values: the sampled message values, if the inputs are message partitions.
         places: the number of sampled ranges of text, and the most sampled row groups.
+        refuses_sorted: return no splitters for ``text`` if the sampled rows are sorted by their keys.
     """
 
     files: tuple[SampledFile, ...]
@@ -77,6 +80,7 @@ class RowKeys(msgspec.Struct, frozen=True):
     folder: bytes = b""
     values: tuple[bytes, ...] = ()
     places: int = PLACES
+    refuses_sorted: bool = False
 
 
 def plan_row_splitters(request: RowKeys) -> tuple[bytes, ...]:
@@ -105,7 +109,19 @@ def plan_row_splitters(request: RowKeys) -> tuple[bytes, ...]:
         if request.grouping is not None:
             return splitters_of(_group_keys(request, request.grouping, batches), request.partitions)
         assert request.text is not None
-        return splitters_of(keys_in(_texts_of(batches), request.text), request.partitions)
+        texts = list(_texts_of(batches))
+    keys = keys_in(texts, request.text)
+    return (
+        () if request.refuses_sorted and _are_sorted_keys(texts, len(keys)) else splitters_of(keys, request.partitions)
+    )
+
+
+def _are_sorted_keys(texts: list[bytes], key_count: int) -> bool:
+    """Returns whether the lines of any text ascend or descend, and have so few keys each that these do too."""
+    if key_count > KEYS_PER_SORTED_LINE * sum(text.count(b"\n") for text in texts):
+        return False
+    samples = [lines for text in texts if len(lines := text.split(b"\n")[:-1]) >= SORTED_LINES_MIN]
+    return any(sorted(lines) in (lines, lines[::-1]) for lines in samples)
 
 
 def _with_keys_only(request: RowKeys, grouping: Grouping) -> RowKeys:

@@ -4,7 +4,8 @@ As in sample sort, keys are sampled at evenly spaced offsets and sorted, and the
 
 The splitters depend only on the input and the number of parts. The boundaries of ordered part files are therefore
 independent of workers and memory, and a resumed job computes the same splitters as its first run. Any change to the
-sample must increment ``TEXT_REVISION`` in :mod:`mrcore.runtime.identity`.
+sample must increment ``TEXT_REVISION`` in :mod:`mrcore.runtime.identity`. Where the splitters decide no such boundary
+(``Layout.is_free``), they are chosen to balance the work of the reduce tasks instead of their keys.
 """
 
 from __future__ import annotations

@@ -143,9 +143,9 @@ def _find_json_columns(
     count = len(ordered) if is_small or is_each else FILES_MAX
     for source in ordered[:count]:  # sorted, so the sample is independent of the argument order
         if only and not (is_small or source.is_stream) and sample.kinds.get((only,), 0) & _TEXT:
-            head = _head_of(source)
-            _refuse_utf_16(head, source)
-            has_documents |= is_document(head)
+            first_bytes = _head_of(source)
+            _refuse_utf_16(first_bytes, source)
+            has_documents |= is_document(first_bytes)
             sample.is_whole = False
             continue
         text, is_converted, has_all_rows = first_lines(source)

@@ -407,7 +407,7 @@ cdef class Verdicts:
         cdef const size_t *offsets = <size_t *>self.index.bytes
         cdef size_t found = 0
         cdef size_t taken = 0
-        cdef size_t number
+        cdef size_t number, offset
         cdef uint64_t position
         cdef const Verdict *verdict
         # Collect the documents with a verdict first, because a branch for each would often be mispredicted.
@@ -420,7 +420,8 @@ cdef class Verdicts:
             found += (judged[found].offset != 0) | self.counts
             taken += 1
         for number in range(found):
-            verdict = <const Verdict *>(self.verdicts.bytes + judged[number].offset - 1) if judged[number].offset else NULL
+            offset = judged[number].offset
+            verdict = <const Verdict *>(self.verdicts.bytes + offset - 1) if offset else NULL
             if verdict != NULL and verdict.id_size != COPIES:
                 batch.reasons[judged[number].index] = self.reason_of(verdict)
             else:

@@ -29,6 +29,10 @@ cdef packed struct PageHead:
 RECORD_MAX = PAGE_MAX
 
 
+cdef inline void close_last_page(uint8_t *data, const PageList *bucket, uint32_t next_page) noexcept:
+    (<PageHead *>(data + bucket.last))[0] = PageHead(next_page, bucket.used - bucket.last - sizeof(PageHead))
+
+
 cdef class PackedWriter:
     """Buffers records by bucket, and writes a run whenever its memory is full. Kernels call ``add_record``.
 
@@ -67,7 +71,7 @@ cdef class PackedWriter:
             self.spills += 1
             self.flush()
         if bucket.last:
-            (<PageHead *>(self.data + bucket.last))[0] = PageHead(self.used, bucket.used - bucket.last - sizeof(PageHead))
+            close_last_page(self.data, bucket, self.used)
         else:
             bucket.first = self.used
         bucket.last = self.used
@@ -89,7 +93,7 @@ cdef class PackedWriter:
             key_step = keys.step
             for _ in range(len(keys)):
                 if bucket.last:
-                    (<PageHead *>(self.data + bucket.last))[0] = PageHead(0, bucket.used - bucket.last - sizeof(PageHead))
+                    close_last_page(self.data, bucket, 0)
                 while bucket.first:
                     filled = self.pack(bucket, key, filled)
                     values += 1

@@ -11,8 +11,8 @@ Each encoding has a class that passes its bytes to the next class, and the last 
 Tasks copy ranges of a plain file into place in parallel (:mod:`mrcore.engine.parts.range_writer`). This includes
 standard output if it is at the end of a regular file, and neither in append mode nor shared with standard error. A
 failed job truncates the unfinished ranges; ``kill -9`` may leave them filled with zeros. The driver appends the parts
-itself, as they arrive, for a pipe, a cluster, ``--tmp-limit`` or few slots. It also appends a small result, and the
-oldest pending parts when they exceed the memory budget or half of the free disk space.
+itself, as they arrive, for a pipe, a cluster or ``--tmp-limit``, and with few slots while other tasks still run. It
+also appends a small result, and the oldest pending parts when they exceed the memory budget or half of the free disk.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ class PlainFile:
         self._queued_bytes += part.bytes_out
         self._size += part.bytes_out
         max_bytes = 0
-        if self._can_hold:
+        if self._can_hold and not (self._steps.has_few_slots and self._steps.has_unfinished_tasks):
             with reading(part.output):
                 disk = os.statvfs(part.output)
             max_bytes = min(self._steps.sizing.memory, disk.f_bavail * disk.f_frsize // 2)

@@ -80,6 +80,7 @@ class StageSteps:
         executor: runs the tasks.
         numbers: assigns the step numbers.
         joins_here: whether the last step fetched its pieces to the driver, for :meth:`run_here` to concatenate.
+        has_unfinished_tasks: whether more results of the current step will follow those that have been passed on.
     """
 
     def __init__(
@@ -114,6 +115,7 @@ class StageSteps:
         self.numbers: StepNumbers
         self._aligners: dict[int, SplitAligner] = {}  # holds only the running stage's aligner
         self.joins_here = False
+        self.has_unfinished_tasks = False
         self._calls_user = graph.calls_user
         self._interim: list[bytes] = []  # outputs that only the next step reads
         self._failed_counts: dict[tuple[int, int, int], int] = {}  # records that failed, by step, half and task
@@ -211,9 +213,11 @@ class StageSteps:
                 if take is None or half != (step.merge is not None):
                     continue
                 early_results[result.task] = result
+                self.has_unfinished_tasks = len(halves[half]) < (step.merge.tasks if step.merge else len(step.tasks))
                 while next_task in early_results:
                     take(early_results.pop(next_task))
                     next_task += 1
+        self.has_unfinished_tasks = False
         for results in halves:
             results.sort(key=lambda result: result.task)
         # This step has consumed the previous step's interim output.
@@ -323,9 +327,9 @@ class StageSteps:
     def can_copy_into(self, sink: FileSink | DescriptorSink) -> bool:
         """Whether tasks can copy their outputs into the sink's file in parallel.
 
-        That requires a local job with many slots, and no disk limit, because all outputs are kept until the copy.
+        That requires a local job with several slots, and no disk limit, because all outputs are kept until the copy.
         """
-        if self.options.cluster is not None or self.has_few_slots or self.execution.disk.limit is not None:
+        if self.options.cluster is not None or self.sizing.slots < 2 or self.execution.disk.limit is not None:
             return False
         return sink.is_at_end_of_file()
 

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.spec import Buckets, Target, TaskResult, TaskSpec
+    from mrcore.formats.discovery.inputs import Input
     from mrcore.runtime.stages.stage_steps import StageSteps
     from mrcore.stages.text.driver import TextTasks
 
@@ -117,7 +118,7 @@ def run_distribution(tasks: TextTasks) -> Reduced | None:
 def _buckets_of_column(tasks: TextTasks, layout: Layout) -> Buckets | None:
     """Returns the buckets for the keys in a column, or None if its stage must sort runs instead."""
     splits = tasks.splits
-    inputs = splits.inputs
+    inputs: Sequence[Input] = splits.inputs
     if not layout.is_free or splits.places is not None or any(source.messages is not None for source in inputs):
         return None
     range_count = count_ranges(splits.text_bytes, layout)
@@ -126,11 +127,15 @@ def _buckets_of_column(tasks: TextTasks, layout: Layout) -> Buckets | None:
     places = min(PLACES, max(2, splits.text_bytes // START_EVERY))
     if is_from_starts:
         inputs = spread([source for source in inputs if source.size], places)
-    sample = (
-        tasks.sample_column(inputs, OVERSAMPLING * range_count, places if is_columnar else PLACES)
-        if range_count > 1
-        else ()
-    )
+    sample: tuple[bytes, ...] = ()
+    if range_count > 1:
+        # The start of a sorted file has only its smallest keys, so all others would fall into one bucket.
+        key_count = OVERSAMPLING * range_count
+        sample = tasks.sample_column(
+            inputs, key_count, places if is_columnar else PLACES, refuses_sorted=is_from_starts
+        )
+        if not sample:
+            return None
     return buckets_of_sample(sample, tasks.text.keys, layout, splits.text_bytes, is_from_starts=is_from_starts)
 
 

@@ -108,8 +108,10 @@ class TextTasks(StageTasks):
             return plan_splitters(self.splits.inputs, partitions, text.keys)
         return self.sample_column(self.splits.inputs, partitions)
 
-    def sample_column(self, inputs: Sequence[Input], partitions: int, places: int = PLACES) -> tuple[bytes, ...]:
-        """Samples the text column at ``places`` positions, and returns the splitters of up to ``partitions`` ranges."""
+    def sample_column(
+        self, inputs: Sequence[Input], partitions: int, places: int = PLACES, *, refuses_sorted: bool = False
+    ) -> tuple[bytes, ...]:
+        """Samples the text column, and returns the splitters of up to ``partitions`` ranges; see ``RowKeys``."""
         from mrcore.engine.rows.row_sampling import RowKeys, SampledFile
         from mrcore.executors.local.file_inspection import find_splitters
 
@@ -118,7 +120,11 @@ class TextTasks(StageTasks):
         rows = RowSource((), text.form, (text.column,), skips=1 << 30)
         files = tuple([SampledFile(*source) for source in inputs])
         values = self.steps.execution.sample_of(self.splits.inputs)
-        return find_splitters(RowKeys(files, partitions, rows, text=text.keys, values=values, places=places))
+        return find_splitters(
+            RowKeys(
+                files, partitions, rows, text=text.keys, values=values, places=places, refuses_sorted=refuses_sorted
+            )
+        )
 
     def run_maps_alone(self) -> list[TaskResult]:
         """Runs the map tasks as a step of their own, and returns their results.

@@ -80,8 +80,8 @@ class TextReducer(StageKind, frozen=True):
     def shuffles_buckets(self, graph: StageGraph, index: int, sizing: Sizing) -> bool:
         """Returns whether the stage shuffles unsorted buckets instead of sorted runs.
 
-        The stage must have its own map and reduce tasks, and an input of known size. A job that mrcore 0.9.0 started continues with its
-        existing sorted runs. See :mod:`mrcore.stages.text.distribution`.
+        The stage must have its own map and reduce tasks, and an input of known size. A job that mrcore 0.9.0 started
+        continues with its existing sorted runs. See :mod:`mrcore.stages.text.distribution`.
         """
         stage = graph.stages[index]
         if graph.maps_of(index) != index or isinstance(stage.emit, Runs) or sizing.is_legacy:

@@ -28,7 +28,8 @@ SOCKET = b"socket"
 _FILES = (
     rb"(?:lock|disk|identity|socket|documents|items-\d+|program-\d+|best-\d+|merged-\d+|typed-\d+|copy-\d+|result|final|done"
     rb"|failed|result-id|tables|steps-\d+|ranges-\d+|lines-\d+-\d+|data-.+|text-(?:lock|[0-9a-f]{32})(?:\.text|\.asked)?"
-    rb"|kept-\d+-\d+|output-\d+-(?:\d+|removed)|(?:old-)?(?:_SUCCESS|_manifest\.json|_identity|_skipped\.jsonl)|old-part-\d+|moves"
+    rb"|kept-\d+-\d+|output-\d+-(?:\d+|removed)"
+    rb"|(?:old-)?(?:_SUCCESS|_manifest\.json|_identity|_skipped\.jsonl)|old-part-\d+|moves"
     rb"|cluster(?:-\d+(?:-m)?)?|sent-[0-9a-f]+|j[0-9a-f]{24}-p\d[0-9a-z.@-]*"  # files of cluster jobs
     rb"|items|number|top|piece-\d+)(?:\.new|\.merge-\d+)?"  # mrcore 0.2 used the last four
 )

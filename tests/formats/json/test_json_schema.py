@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from mrcore.errors import UsageError
+from mrcore.errors import BadRecordError, UsageError
 from mrcore.formats.csv.csv_schema import SAMPLE_BYTES
 from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.json.json_schema import INNER_MAX, find_json_columns
@@ -74,3 +74,15 @@ def test_the_first_mib_and_one_whole_line_are_looked_at(tmp_path):
     rows = b'{"a":1}\n' * (SAMPLE_BYTES // 8)
     assert types(tmp_path, rows + b'{"b":1}\n')[0] == {"a": "int"}
     assert types(tmp_path, b'{"a":"%s"}\n{"b":1}\n' % (b"x" * 2 * SAMPLE_BYTES))[0] == {"a": "string", "b": "int"}
+
+
+@pytest.mark.parametrize(("only", "names"), [("", "abc"), ("a", "abc"), ("b", "ab")])
+def test_the_sample_ends_at_the_first_file_with_strings_in_the_only_column(tmp_path, only, names):
+    for number, row in enumerate([b'{"a":1}\n', b'{"b":"x"}\n', b'{"c":"x"}\n']):
+        (tmp_path / f"{number}.jsonl").write_bytes(row * (SAMPLE_BYTES // 10))
+    found = find_json_columns(find_inputs([os.fsencode(tmp_path)]), {}, only=only)
+    assert [column.name for column in found.columns] == list(names)
+
+    (tmp_path / "3.jsonl").write_text('{"b":"x"}\n', encoding="utf-16")
+    with pytest.raises(BadRecordError, match=r"UTF-16: .*3\.jsonl"):
+        find_json_columns(find_inputs([os.fsencode(tmp_path)]), {}, only=only)

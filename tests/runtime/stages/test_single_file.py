@@ -9,9 +9,11 @@ import pytest
 from msgspec.structs import replace
 
 import mrcore as mr
+from mrcore.cli.main import main
 from mrcore.engine.parts import range_writer
 from mrcore.engine.parts.range_writer import RangeWriter
 from mrcore.errors import CorruptionError, DiskFullError, OutputExistsError
+from mrcore.executors.local.executor import LocalExecutor
 from mrcore.runtime.sinks.single import DescriptorSink, FileSink
 from mrcore.runtime.stages import joined_parts, single_file
 from mrcore.runtime.stages.stage_steps import StageSteps
@@ -128,6 +130,22 @@ def test_tasks_copy_the_pieces(lines, tmp_path, steps, monkeypatch):
     assert steps == ["map", "copy"]
     assert (tmp_path / "out.csv").read_bytes() == lines.read_bytes()
     assert result.counters["bytes_out"] == lines.stat().st_size
+
+
+@pytest.mark.parametrize(("workers", "appended_count"), [(2, 1), (4, 0)])
+def test_with_few_slots_only_the_last_pieces_are_copied(lines, tmp_path, steps, monkeypatch, workers, appended_count):
+    appended = []
+    take = FileSink.take
+    run = LocalExecutor.run
+    monkeypatch.setattr(FileSink, "take", lambda *args: appended.append(args) or take(*args))
+    monkeypatch.setattr(
+        LocalExecutor, "run", lambda *args: sorted(run(*args), key=lambda pair: (pair[0], pair[1].task))
+    )
+    monkeypatch.setattr("mrcore.stages.text.distribution.TASK_BYTES_MIN", 1000)
+    monkeypatch.setattr("mrcore.engine.shuffle.bucket_sampling.BUCKET_BYTES", 4000)
+    assert main(["distinct", "--values", str(lines), "-o", str(tmp_path / "out"), "-j", str(workers)]) == 0
+    assert steps == ["map", "copy"] and len(appended) == appended_count
+    assert (tmp_path / "out").read_text().split() == sorted(lines.read_text().split())
 
 
 def test_pieces_are_not_kept_where_space_is_short(lines, tmp_path, steps, monkeypatch):

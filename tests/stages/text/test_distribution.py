@@ -5,12 +5,17 @@ import random
 from collections import Counter
 from pathlib import Path
 
+import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 from xxhash import xxh3_64_intdigest
 
 import mrcore as mr
+from mrcore.cli.main import main
 from mrcore.engine.shuffle import bucket_sampling
 from mrcore.executors.local.executor import LocalExecutor
+from mrcore.runtime.stages import appended_parts
+from mrcore.runtime.stages.stage_steps import StageSteps
 from mrcore.stages.text import distribution
 
 
@@ -106,3 +111,56 @@ def test_distinct_lines_are_counted_without_a_sample(tmp_path, lines, workers, m
     (tmp_path / "in.csv").write_bytes(b"id,text\n" + b"".join(b'1,"%b"\n' % document for document in documents))
     of_field = mr.read_csv(tmp_path / "in.csv").field("text").lines()
     assert of_field.distinct().size(executor=executor) == len(set(lines))
+
+
+@pytest.fixture
+def steps(monkeypatch):
+    """The steps that have run."""
+    finished = []
+    run = StageSteps.run
+    monkeypatch.setattr(StageSteps, "run", lambda *args, **more: finished.append(args[2]) or run(*args, **more))
+    return finished
+
+
+@pytest.mark.parametrize(("workers", "parts", "is_joined"), [(2, 1, False), (3, 2, False), (4, 1, False), (4, 2, True)])
+def test_the_driver_appends_the_pieces_of_few_parts(tmp_path, lines, steps, monkeypatch, workers, parts, is_joined):
+    monkeypatch.setattr(appended_parts, "TASK_BYTES_MIN", 4 << 10)
+    counts = mr.read_text(tmp_path / "in").words().count()
+    result = counts.write_tsv(tmp_path / "out", reducers=parts, executor=mr.Local(workers=workers))
+    assert [step.name for step in steps] == ["map", "join"][: 1 + is_joined]
+    assert result.counters["reduce_tasks"] == (workers if is_joined else 4 * workers)
+    assert parts_of(result) == counted(lines, parts)
+    counts.write_tsv(tmp_path / "whole", reducers=parts, executor=mr.Inline())
+    assert (tmp_path / "out/_manifest.json").read_bytes() == (tmp_path / "whole/_manifest.json").read_bytes()
+
+
+def test_a_resumed_job_appends_its_pieces_again(tmp_path, lines, monkeypatch):
+    def interrupted(self, piece, *, is_last):
+        if piece.task == 5:
+            raise KeyboardInterrupt
+        append(self, piece, is_last=is_last)
+
+    append = appended_parts.PartAppender.append
+    monkeypatch.setattr(appended_parts, "TASK_BYTES_MIN", 4 << 10)
+    counts = mr.read_text(tmp_path / "in").words().count()
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
+        patch.setattr(appended_parts.PartAppender, "append", interrupted)
+        counts.write_tsv(tmp_path / "out", executor=mr.Local(workers=2))
+    result = counts.write_tsv(tmp_path / "out", resume=True, executor=mr.Local(workers=5))
+    assert (parts_of(result), result.counters["reduce_tasks"]) == (counted(lines, 1), 8)
+
+
+@pytest.mark.parametrize("is_sorted", [False, True])
+@pytest.mark.parametrize("name", ["in.jsonl", "in.jsonl.gz", "in.parquet"])
+def test_the_keys_of_a_column_use_buckets_unless_its_sample_is_poor(tmp_path, lines, steps, name, is_sorted):
+    texts = [line.decode() for line in (sorted(set(lines)) if is_sorted else lines)]
+    if name.endswith("parquet"):
+        pq.write_table(pa.table({"text": texts}), tmp_path / name, compression="none", use_dictionary=False)
+    else:
+        data = "".join(f'{{"text":"{text}"}}\n' for text in texts).encode()
+        (tmp_path / name).write_bytes(gzip.compress(data) if name.endswith("gz") else data)
+    words = "wordcount", "--field", "text", tmp_path / name, "-o", f"{tmp_path}/out/", "-R", "2", "-j", "2"
+    assert main(list(map(str, words))) == 0
+    parts = [path.read_bytes() for path in sorted(tmp_path.glob("out/part-*"))]
+    assert parts == counted([text.encode() for text in texts], 2)
+    assert (steps[0].tasks[0].target.buckets is None) == (is_sorted and name != "in.jsonl")
