@@ -96,7 +96,8 @@ class JobScope:
             This is chosen when the size of intermediate files is limited, because such partial outputs count against
             that limit and whole parts do not. A resumed job keeps the choice of its first run.
         has_fine_tasks: whether text stages may have small reduce tasks whose outputs the driver appends, and shuffle
-            the keys of a column in buckets. It is false if mrcore 0.12.0 or older began the job, whose tasks are kept.
+            the keys of a column in buckets; and whether corpus tasks may write at final offsets. It is false if mrcore
+            0.12.0 or older began the job, whose tasks are kept.
         written_bytes, uploaded_bytes: the bytes that finished tasks have written to disks and to object stores.
     """
 

@@ -337,6 +337,8 @@ def can_be_reused(name):
         return False
     if name == "counts-in-global":  # its class has a teardown, whose counts 0.12.0 could repeat
         return False
+    if name in ("dedup", "dedup-in-commit"):  # 0.12.0 gave more files to each task
+        return False
     return HAS_SAME_BYTECODE or ".py:" not in words
 
 

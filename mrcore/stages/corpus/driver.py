@@ -434,10 +434,23 @@ class Passes(StageTasks):
         skips_per_record = 2 if operator.function == "score" else 1
         step = Step(operator.function, specs, stays=stays, skips_per_record=skips_per_record, **step_options)
         self.steps.execution.record_pass(self.index, self._step, len(self.steps.numbers.of(self.index)))
-        results, _ = self.steps.run(self.index, step, take, phase=operator.function, checks_skipped=not is_partial)
+        is_resumed = not (self._has_old_hashes and self._is_finding_exact_duplicates())
+        results, _ = self.steps.run(
+            self.index, step, take, is_resumed=is_resumed, phase=operator.function, checks_skipped=not is_partial
+        )
         if not step.is_interim:
             self._unread += [result.output for result in results]
         return results
+
+    @property
+    def _has_old_hashes(self) -> bool:
+        """Whether mrcore 0.12.0 or older began the job. The records of its exact deduplication cannot be read."""
+        return not self.steps.execution.has_fine_tasks and self.index in self.steps.read
+
+    def _is_finding_exact_duplicates(self) -> bool:
+        filters = self.job.filters
+        step = filters[self._step] if self._step < len(filters) else None
+        return isinstance(step, Dedup) and not step.near
 
     def reduce(
         self,
@@ -745,7 +758,7 @@ class Passes(StageTasks):
             rows = tuple([sum(result.sizes) for result in corpus_runs])
             reports_sizes = self.steps.options.cluster is None and 2 * self._tasks * self._partitions <= SIZES_MAX
             verdicts = self.reduce("compare", reads, to_tasks, numbers=rows, reports_sizes=reports_sizes)
-            if all(result.sizes for result in verdicts):
+            if self.steps.execution.has_fine_tasks and all(result.sizes for result in verdicts):
                 self._assign_ranges(corpus_runs, verdicts)
         repeats = [[read_of(f"repeats {self._step}", [result], OWN)] if step.rewrites else [] for result in corpus_runs]
         removals = _partitions_of(name, verdicts, range(self._tasks))

@@ -74,6 +74,11 @@ class CorpusStage(StageKind, frozen=True):
     def slowdown(self) -> int:
         return max([WARC_SLOWDOWN if self.job.extracts == "warc" else 1, *[step.slowdown for step in self.job.steps]])
 
+    @property
+    def _is_quick_dedup(self) -> bool:
+        """Whether the job removes exact duplicates, and has no step that takes much longer than reading."""
+        return self.job.has_exact_dedup and self.slowdown == 1 and not self.calls_user
+
     def describe(self) -> str:
         steps = " ▸ ".join([step.describe() for step in self.job.shown_steps])
         return steps or ("extract()" if self.job.extracts else "")
@@ -115,7 +120,7 @@ class CorpusStage(StageKind, frozen=True):
         else:
             whole_bytes_max = split_bytes or min(bytes_per_task + bytes_per_task // 2, WHOLE_FILE_BYTES_MAX)
         # The three short steps of exact deduplication would each wait for a last task with several files.
-        is_short = job.has_exact_dedup and self.slowdown == 1 and not (self.calls_user or split_bytes) and slots > 1
+        is_short = self._is_quick_dedup and not split_bytes and slots > 1
         group_bytes = max(SPLIT_BYTES_MIN, split_size // 2, 4 * inputs.size // TASKS_MAX) if is_short else split_size
         tasks = list[tuple["Span", ...]]()
         first_document = 0
@@ -187,8 +192,8 @@ class CorpusStage(StageKind, frozen=True):
         if passes:
             passes[0].append(self._common_to_passes())
         work = [repr(job), *models.values()] if models else [graph.stages[index].work_repr(job)]
-        if job.has_exact_dedup:
-            work.append("packed hashes")  # the tasks of mrcore 0.12.0 and earlier wrote other records
+        if self._is_quick_dedup:
+            work.append("small groups")  # mrcore 0.12.0 and earlier gave more files to each task
         return StageIdentity(has_rows=True, choices=[], work=work, passes=passes)
 
     def _common_to_passes(self) -> str:
