@@ -109,7 +109,7 @@ GREP = Measurement(
 TEXT_VERBS = Measurement(
     "text-verbs",
     "jobs/bench_text.py",
-    [TRANSLATIONS / "manuals", "--rounds", "1"],
+    [TRANSLATIONS / "manuals", "--rounds", "3"],
     programs={"GNU sort": ["sort", "--version"]},
 )
 REAL_WORDS = Measurement(
@@ -136,6 +136,8 @@ _SERIAL_JOBS = {
     "python": "word count by a translated Python mapper",
     "sort": "sort",
     "groups": "groups of CSV, 100,000 text keys",
+}
+_SERIAL_DOCUMENT_JOBS = {
     "dedup": "exact dedup, 64 files",
     "near": "near dedup, 64 files",
     "dedup_file": "exact dedup, one file",
@@ -144,11 +146,9 @@ _SERIAL_JOBS = {
     "sort_parquet": "sort of documents into one Parquet file",
 }
 _SERIAL_SHARE = "{serial_percent} % of {cpu_s} is serial; the driver takes {driver_percent} %"
-SERIAL = Measurement(
-    "serial-share",
-    "peers/scaling.py",
-    [*_SERIAL_JOBS, "--mib", "3815", "--workers", "64", "--runs", "1", "--touch", "6"],
-)
+_MANY_WORKERS = ["--mib", "3815", "--workers", "64", "--runs", "1", "--touch", "6"]
+SERIAL = Measurement("serial-share", "peers/scaling.py", [*_SERIAL_JOBS, *_MANY_WORKERS])
+SERIAL_DOCUMENTS = Measurement("serial-share-documents", "peers/scaling.py", [*_SERIAL_DOCUMENT_JOBS, *_MANY_WORKERS])
 METHODS = Measurement("methods", "tables/bench_tables.py")
 FRAMES = Measurement("frames", "tables/bench_frames.py")
 
@@ -297,7 +297,11 @@ TABLES: dict[str, list[Row]] = {
             ("`stats --tokens`, long", LONG, "tokens"),
         ]
     ],
-    "serial": [Figure(title, SERIAL, f"{job}/3815/64", _SERIAL_SHARE) for job, title in _SERIAL_JOBS.items()],
+    "serial": [
+        Figure(title, measurement, f"{job}/3815/64", _SERIAL_SHARE)
+        for measurement, jobs in ((SERIAL, _SERIAL_JOBS), (SERIAL_DOCUMENTS, _SERIAL_DOCUMENT_JOBS))
+        for job, title in jobs.items()
+    ],
     "costs": [
         Figure("`python -c pass`, for comparison", STARTUP, "startup/python"),
         Figure("`mrcore --help`", STARTUP, "startup/help"),
