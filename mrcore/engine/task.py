@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 
 COMMON_RUNNERS: dict[type, str] = {
     CopyText: "mrcore.engine.copy_task.run_copy",
-    EncodeRows: "mrcore.engine.parts.row_groups.run_encode_rows",
+    EncodeRows: "mrcore.engine.row_group_task.run_encode_rows",
     FindRows: "mrcore.engine.scan.boundary_task.run_find_rows",
     WriteRows: "mrcore.engine.rows.join_tasks.run_write_rows",
     BuildTable: "mrcore.engine.rows.join_tasks.run_build_table",

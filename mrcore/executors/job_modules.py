@@ -114,7 +114,7 @@ def modules_of(
     if any(isinstance(read.form, Columnar) for read in reads):
         names += BY_PYARROW if needs_pyarrow else PARQUET
     if any(stage.table for stage in graph.stages):
-        names += [PYARROW, "engine.parts.table_part", "engine.parts.row_groups", "formats.parquet.pyarrow_reader"]
+        names += [PYARROW, "engine.parts.table_part", "engine.row_group_task", "formats.parquet.pyarrow_reader"]
     if FUNCTIONS[0] in names and ROWS[0] in names:
         names += ROW_STAGES
     if any(stage.merge or stage.sources[0].sides for stage in graph.stages):

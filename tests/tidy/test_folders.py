@@ -32,7 +32,7 @@ ORDERS = {
         "functions/",
         "task_plan translation/",
         "keyed/ programs/",
-        "copy_task task",
+        "copy_task row_group_task task",
     ),
     "mrcore.plan": ("*", "rewrite/", "physical/"),
     "mrcore.runtime": (

@@ -10,7 +10,6 @@ Start with :class:`Part`.
 - Intermediate files: ``column_part`` and ``run_part``.
 - Parts with several files: ``list_part`` and ``folder_parts``.
 - Helpers: ``range_writer``, ``write_behind`` and ``key_rows``.
-- The tasks that encode a single Parquet file: ``row_groups``.
 
 The underlying files are implemented in :mod:`mrcore.storage`.
 """

@@ -14,11 +14,21 @@ if TYPE_CHECKING:
 
 MAGIC = b"PAR1"
 
-_BYTE, _INTEGERS, _DOUBLE, _BINARY, _LISTS, _STRUCT = 3, (4, 5, 6), 7, 8, (9, 10), 12  # Thrift's type codes
+# Thrift's type codes.
+_BYTE = 3
+_INTEGERS = (4, 5, 6)
+_DOUBLE = 7
+_BINARY = 8
+_LISTS = (9, 10)
+_STRUCT = 12
 # Field ids of FileMetaData, RowGroup, ColumnChunk and ColumnMetaData.
-_FILE_ROWS, _FILE_GROUPS = 3, 4
-_GROUP_COLUMNS, _GROUP_OFFSET, _GROUP_ORDINAL = 1, 5, 7
-_CHUNK_OFFSET, _CHUNK_METADATA = 2, 3
+_FILE_ROWS = 3
+_FILE_GROUPS = 4
+_GROUP_COLUMNS = 1
+_GROUP_OFFSET = 5
+_GROUP_ORDINAL = 7
+_CHUNK_OFFSET = 2
+_CHUNK_METADATA = 3
 _PAGE_OFFSETS = (9, 10, 11)
 _LAST_PLAIN_CHUNK_FIELD = 3  # later fields refer to a page index, or to encryption
 _BLOOM_FILTER_OFFSET = 14

@@ -1,8 +1,13 @@
 from collections.abc import Iterable
-
-from mrcore.storage.intermediate.runfile import RunWriter
+from typing import Protocol, type_check_only
 
 RECORD_MAX: int
+
+@type_check_only
+class RunWriter(Protocol):
+    def begin(self) -> object: ...
+    def block(self, data: memoryview, /) -> object: ...
+    def end(self, partition: int, values: int, /) -> object: ...
 
 class PackedWriter:
     bucket_count: int

@@ -2,7 +2,7 @@
 
 The bytes of the file must not depend on the parts, so its row groups end by a rule on the rows alone
 (:meth:`mrcore.formats.arrow.table_writer.TableWriter._group_end`). For a large Parquet file, the driver finds these
-ends, tasks encode the groups (:mod:`mrcore.engine.parts.row_groups`), and the driver joins their footers. Otherwise the
+ends, tasks encode the groups (:mod:`mrcore.engine.row_group_task`), and the driver joins their footers. Otherwise the
 driver encodes the rows itself.
 """
 
