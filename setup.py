@@ -33,8 +33,9 @@ INNER_LOOPS = {  # these spend their time in the .pyx itself, a record or a row 
 }  # fmt: skip
 ONLY_GLUE = {  # these hand each batch to csrc, and have no loop over its rows
     "asof_join", "combiner", "cpu", "dense", "distribute", "dt_functions", "fault", "finders", "function", "gather",
-    "group_shuffle", "grouping", "hyperloglog", "json", "line_key", "line_printer", "list_functions", "lookup",
-    "math_functions", "ngrams", "over_functions", "process", "quality", "stop_words", "unicode", "warc",
+    "group_shuffle", "grouping", "hyperloglog", "json", "line_buffer", "line_key", "line_printer", "list_functions",
+    "lookup", "math_functions", "ngrams", "over_functions", "process", "quality", "shared_table", "sorted_keys",
+    "sorted_pairs", "stop_words", "unicode", "warc",
 }  # fmt: skip
 # These passes take a sixth of the time of -O2 on Cython's C, and jobs run as many instructions without them.
 PASSES_LEFT_OUT = ("-fno-gcse", "-fno-schedule-insns2", "-fno-expensive-optimizations")

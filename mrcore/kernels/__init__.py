@@ -9,7 +9,8 @@ Start with ``base`` (memory, hashing, CPU dispatch) and ``values`` (batches of c
 - Rows: ``formats`` (parsers), ``expr`` (expressions), ``aggregates`` and ``groupby`` (aggregation), ``join`` (hash
   joins) and ``analytic`` (window functions and as-of joins).
 - Key-value pairs: ``shuffle`` (sorting and merging) and ``python`` (loops that call user functions).
-- Text: ``text`` (tokenizing and searching), ``strings`` (Unicode) and ``corpus`` (cleaning documents).
+- Text: ``text`` (tokenizing and searching), ``counting`` (a table that threads share), ``strings`` (Unicode) and
+  ``corpus`` (cleaning documents).
 - ``streaming`` (event time, windows and stream state) and ``system`` (system calls that Python lacks).
 
 Each subpackage except ``python`` wraps the directory of the same name in ``csrc/``. Its ``_c.pxd`` declares that

@@ -7,6 +7,8 @@ int main(void)
         const char *name;
         void (*run)(void);
     } checks[] = {
+        {"shared table", check_shared_table},
+#ifndef ONLY_THREADS
         {"accumulate", check_accumulate},
         {"sum", check_sum},
         {"cpu", check_cpu},
@@ -47,6 +49,7 @@ int main(void)
         {"warc", check_warc},
         {"addresses", check_addresses},
         {"grep", check_grep},
+#endif
     };
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
         checks[i].run();

@@ -129,5 +129,6 @@ void check_fasttext(void);
 void check_warc(void);
 void check_addresses(void);
 void check_grep(void);
+void check_shared_table(void);
 
 #endif
