@@ -67,6 +67,7 @@ class Run(Struct, omit_defaults=True):
     digest: str
     uncompressed_mb_per_s: float | None = None
     records_out: int | None = None
+    ran_in: Literal["threads", "workers"] | None = None
 
 
 class Spread(Struct):

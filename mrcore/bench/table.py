@@ -35,6 +35,7 @@ def _columns() -> dict[str, Cell]:
     """Returns, by column title, the function that formats a result for that column of the table."""
     return {
         "setting": label_of,
+        "ran in": lambda result: ", ".join(sorted({run.ran_in for run in result.runs if run.ran_in})),
         "wall s": _range_of("seconds"),
         "baseline s": _range_of("baseline_s"),
         "CPU s": _median_of("cpu_s"),

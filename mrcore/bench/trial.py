@@ -85,6 +85,7 @@ class Trial(NamedTuple):
             written.digest,
             None if self.uncompressed_bytes is None else self.uncompressed_bytes / 1e6 / usage.seconds,
             None if "result" in job_report else counters.get("records_out"),
+            None if self.setting.peer else "threads" if job_report.get("threads") else "workers",
         )
 
     def output_files(self, folder: Path) -> list[Path]:

@@ -221,6 +221,12 @@ class Ray(NamedTuple):
     files: Sequence[Path] | None = None
 
 
+class _DefaultLocal(Local):
+    """The default executor with a call's limits. Unlike one that a program passes, it may count in threads."""
+
+    __slots__ = ()
+
+
 Executor = Inline | Local | Cluster | Dask | Ray
 
 
@@ -237,7 +243,7 @@ def with_limits(
     if not run:
         raise UsageError("workers= and memory= cannot be combined with run=False: pass them to mr.run() or mr.submit()")
     local_of(executor)  # raises if it is not an executor
-    limited = executor or Local()
+    limited = executor or _DefaultLocal()
     if workers is not None:
         if not isinstance(limited, Local):
             name = type(limited).__name__
@@ -270,6 +276,9 @@ def options_of(executor: Executor | None, split: int | None = None) -> Options:
         None if local.skipped is None else os.fsencode(path_of(local.skipped, may_be_url=True)),
         _cluster_settings_of(executor),
         attachments=_attachments_of(local),
+        needs_workers=""
+        if executor is None or isinstance(executor, _DefaultLocal)
+        else "the program names an executor",
     )
 
 

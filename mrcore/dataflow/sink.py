@@ -66,10 +66,10 @@ class Sink(NamedTuple):
               └ read_csv('sales.csv')
             ...
         """
-        return explain_end(self.end, executor)
+        return explain_end(self.end, executor, self.place)
 
 
-def explain_end(end: End, executor: Executor | None) -> str:
+def explain_end(end: End, executor: Executor | None, place: Callable[[], Place | None] | None = None) -> str:
     """Returns a plan as text: the logical plan, the stages, the workers and the budgets."""
     from msgspec.structs import replace
 
@@ -80,11 +80,15 @@ def explain_end(end: End, executor: Executor | None) -> str:
     from mrcore.plan.physical.explain import show_stages
     from mrcore.plan.physical.lower import job_graph
     from mrcore.plan.physical.sizing import size_graph
+    from mrcore.runtime.sinks.needs import with_needs_of
 
     options = options_of(executor)
     graph = replace(job_graph(end, options), is_stream=not end.is_bounded)
-    sizing = show_sizing(graph, size_graph(graph, options), is_elsewhere=options.cluster is not None)
-    return escape_controls(f"{show_tree(end)}\n\n{show_stages(graph)}\n\n{sizing}")
+    sizing = size_graph(graph, options)
+    if sizing.threads and place is not None:
+        sizing = size_graph(graph, with_needs_of([place()], options))
+    sizing_text = show_sizing(graph, sizing, is_elsewhere=options.cluster is not None)
+    return escape_controls(f"{show_tree(end)}\n\n{show_stages(graph)}\n\n{sizing_text}")
 
 
 def in_memory() -> None:

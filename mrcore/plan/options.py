@@ -111,6 +111,7 @@ class Options(NamedTuple):
     cluster: ClusterPlace | EnginePlace | None = None  # None: this machine runs the job
     attachments: Attachments | None = None  # variables and data files
     uploads: bool = False  # tasks upload parts to a store; the driver sets it
+    needs_workers: str = ""  # why threads may not run the job, if no other option shows it
 
 
 def check_options(options: Options) -> None:

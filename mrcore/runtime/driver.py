@@ -41,6 +41,7 @@ from mrcore.runtime.job_control import JobControl
 from mrcore.runtime.job_scope import JobScope
 from mrcore.runtime.results import Clock, JobResult, JobResults, readers_of
 from mrcore.runtime.sinks.group import SinkGroup, resumable
+from mrcore.runtime.sinks.needs import with_needs_of
 from mrcore.runtime.skipped import read_skipped, skipped_of
 from mrcore.runtime.stages.runner import StageRunner
 from mrcore.runtime.stages.stage_steps import StageSteps
@@ -112,8 +113,7 @@ def run_ends(
         from mrcore.connectors.messages.job_ranges import JobRanges
 
         snapshots.messages = JobRanges(() if interrupted is None else interrupted.messages)
-    uploads = any(sink is not None and sink.is_resumable and sink.is_final for sink in sinks)
-    options = _with_skips_of_cuts(graph, options)._replace(uploads=uploads)
+    options = with_needs_of(sinks, _with_skips_of_cuts(graph, options))
     with control.interrupting_store_waits(), contextlib.ExitStack() as stack:
         if any(os.fsencode(path).startswith(b"hf://") for files in graph.inputs for path in files.paths):
             from mrcore.storage.stores.hub_commits import commits_pinned
@@ -341,7 +341,9 @@ def _run_checked(steps: StageSteps) -> list[int]:
         if steps.options.cluster is not None:
             _enter_cluster(steps)
         with contextlib.closing(StageRunner(steps)) as runner:
-            part_counts = _run_stages(steps, runner)
+            part_counts = _run_in_threads(steps, runner) or _run_stages(steps, runner)
+        for delivery in steps.deliveries.values():
+            delivery.finish()
     except (InputError, UserCodeError, CorruptionError) as error:
         if not isinstance(error, IncompleteLineError):
             steps.execution.check_inputs(after=error)
@@ -356,6 +358,21 @@ def _run_checked(steps: StageSteps) -> list[int]:
         raise
     steps.execution.check_inputs()
     return part_counts
+
+
+def _run_in_threads(steps: StageSteps, runner: StageRunner) -> list[int]:
+    """Runs the job's only stage in threads, and returns its number of parts in a list.
+
+    Returns an empty list, with nothing written, if the job has no threads or they hand it over to the workers.
+    """
+    if not steps.sizing.threads:
+        return []
+    steps.execution.begin_record(steps.sizing.workers)
+    steps.enter(steps.execution.executor(0, 1))
+    steps.clock.lap("plan")
+    parts = runner.tasks(0).run_in_threads()
+    steps.clock.lap("map" if parts is None else "reduce")
+    return [] if parts is None else [parts]
 
 
 def _run_stages(steps: StageSteps, runner: StageRunner) -> list[int]:
@@ -388,8 +405,6 @@ def _run_stages(steps: StageSteps, runner: StageRunner) -> list[int]:
         with steps.running(index), counting:
             part_counts.append(runner.run(index))
         steps.left.release_finished(index)
-    for delivery in steps.deliveries.values():
-        delivery.finish()
     return part_counts
 
 

@@ -358,7 +358,7 @@ class JobScope:
 
             if self.control.record is not None:
                 self.begin_record(0)
-                self.control.add(lambda event: self._poll_history_record())
+                self.control.add(lambda event: self.poll_history_record())
             return self._stack.enter_context(
                 Inline(
                     self.work.path,
@@ -614,7 +614,7 @@ class JobScope:
             with self.control.lock:
                 self._history.end(error)
 
-    def _poll_history_record(self) -> None:
+    def poll_history_record(self) -> None:
         """Writes progress and checks for cancellation, which the inline executor does not do by itself."""
         if self._history is not None:
             self._history.tick()

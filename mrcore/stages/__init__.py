@@ -43,6 +43,8 @@ A word count, such as ``read_text(path).words().count()``, follows this path to 
 
 A pipe cannot be sampled beforehand. Its map task therefore partitions and sorts the words in
 :mod:`mrcore.kernels.shuffle.sort_buffer`, and the reduce tasks merge the sorted runs.
+
+If the input is of moderate size and its words fit in memory, :mod:`mrcore.stages.text.threads` replaces steps 2 to 8.
 """
 
 from __future__ import annotations

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.operators.text import ParseLines
     from mrcore.engine.task_plan import TaskPlan
+    from mrcore.plan.options import Options
     from mrcore.plan.physical.explain import StageText
     from mrcore.plan.physical.input_splits import Splits
     from mrcore.plan.physical.sizing import Sizing
@@ -172,6 +173,13 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
         return None
 
     # ---- running
+
+    def obstacle_to_threads(self, graph: StageGraph, options: Options, sizing: Sizing) -> str | None:
+        """Returns why threads of the calling process cannot run a job that begins with this stage, or "" if they can.
+
+        Returns None if threads never run this kind of stage.
+        """
+        return None
 
     def phases(self, stage: Stage) -> int:
         """Returns the number of consecutive task phases for the progress bar, assuming ample memory."""

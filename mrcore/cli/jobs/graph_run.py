@@ -17,6 +17,7 @@ from mrcore.formats.registry import COLUMNAR
 from mrcore.plan.nodes import Apply, Collect, End, Node, Scan, Size, Sort
 from mrcore.plan.options import check_reducers
 from mrcore.runtime.sinks.names import parts_sink, single_sink, target_of
+from mrcore.runtime.sinks.needs import with_needs_of
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.storage.inputs.remote_files import dataset_of
 
@@ -80,7 +81,7 @@ def run_native(elements: Node, arguments: argparse.Namespace, closed: set[int]) 
         check_open()
     check_reducers(arguments.reducers)
     sink, graph = sink_and_graph(elements, arguments)
-    options = options_of(arguments)
+    options = with_needs_of([sink], options_of(arguments))
     result = None if arguments.dry_run else perform(graph, options, arguments, sink)
     report(graph, options, arguments, result)
     return 0
@@ -313,6 +314,7 @@ def _print_json(graph: StageGraph, arguments: argparse.Namespace, result: JobRes
     document: dict[str, object] = {
         "job": describe(graph),
         "workers": sizing.workers,
+        "threads": sizing.threads,
         "counters": result.counters,
         "memory": {"budget": sizing.memory, "task_share": sizing.share, "task_peak": result.used["memory_peak"]},
         "tmp": {"limit": sizing.tmp_limit, "peak": result.used["tmp_peak"]},

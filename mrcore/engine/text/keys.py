@@ -91,6 +91,12 @@ def table_keys(keys: KeyExtraction) -> tuple[str, bool]:
     return (keys.tokenizer, keys.lower) if is_plain(keys) else ("lines", False)
 
 
+def ngram_input(keys: KeyExtraction) -> tuple[str, bool]:
+    """Returns the ``tokenizer`` and ``lower`` arguments for the expander that forms the n-grams of these keys."""
+    is_first = not keys.stop_words and keys.tokenizer != "unicode" and not keys.tokenizer.startswith(REGEX)
+    return (keys.tokenizer, keys.lower) if is_first else ("lines", False)
+
+
 def border_tokenizer(keys: KeyExtraction) -> str:
     """Returns a tokenizer whose token boundaries are safe split points, because no key crosses them.
 
@@ -108,13 +114,14 @@ class KeyFeed:
     Args:
         keys: how keys are extracted from the text.
         sink: receives the keys. Its table must be configured with the result of :func:`table_keys`.
+        ngrams: replaces the expander of n-grams, if the keys are n-grams; see :func:`ngram_input`.
     """
 
-    def __init__(self, keys: KeyExtraction, sink: KeySink) -> None:
+    def __init__(self, keys: KeyExtraction, sink: KeySink, ngrams: Expander | None = None) -> None:
         self.sink = sink
         # The number of malformed rows skipped, if the text comes from a column.
         self.skipped = 0
-        self._stages = _stages(keys)
+        self._stages = _stages(keys, ngrams)
         self._borders: CountTable | DelimiterBorders = CountTable(border_tokenizer(keys))
         self.lookback = 1  # the bytes before an offset that align() reads
         # False if Python code scans the text, because only native code survives the truncation of a mapped file.
@@ -238,7 +245,7 @@ def folded_stop_words(keys: KeyExtraction) -> list[bytes]:
     return [with_plain_i(word, bool(keys.matches_str)) for word in words]
 
 
-def _stages(keys: KeyExtraction) -> list[Expander]:
+def _stages(keys: KeyExtraction, ngrams: Expander | None) -> list[Expander]:
     """Returns the stages that turn text into one key per line, in order: tokenizer, stop word filter, n-grams."""
     if is_plain(keys):
         return []
@@ -256,10 +263,13 @@ def _stages(keys: KeyExtraction) -> list[Expander]:
 
         tokenizer, lower = ("lines", False) if stages else (keys.tokenizer, keys.lower)
         stages.append(StopExpander(tokenizer, folded_stop_words(keys), lower, marks_line_ends))
-    if keys.ngrams:
+    if keys.ngrams and ngrams is not None:
+        stages.append(ngrams)
+    elif keys.ngrams:
         from mrcore.kernels.text.ngrams import NgramExpander
 
         # After another expander, each token is a line, and two LFs mark the end of an input line.
-        tokenizer, lower, newlines = ("lines", False, 2) if stages else (keys.tokenizer, keys.lower, 1)
+        newlines = 2 if stages else 1
+        tokenizer, lower = ngram_input(keys)
         stages.append(NgramExpander(tokenizer, keys.n_min, keys.n_max, lower, 0 if keys.cross_lines else newlines))
     return stages

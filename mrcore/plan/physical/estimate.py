@@ -32,6 +32,11 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
     local_workers = f"{sizing.workers or 'none: in this process'}"
     cluster_workers = f"those of the cluster; the tasks above assume {sizing.slots}"
     lines.append(f"workers    {cluster_workers if is_elsewhere else local_workers}")
+    if sizing.threads:
+        shared = f"{sizing.threads} in this process count into one table"
+        lines.append(f"threads    {shared}; the workers run the tasks above only if the keys do not fit in memory")
+    elif sizing.no_threads:
+        lines.append(f"threads    none: {sizing.no_threads}")
     user_memory = "" if sizing.tmp_estimate is not None else " plus what user functions hold"
     lines.append(
         f"memory     at most {show_size(sizing.memory)}{user_memory}, {show_size(sizing.share)} per task; the "

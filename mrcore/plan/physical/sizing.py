@@ -82,6 +82,8 @@ class Sizing(NamedTuple):
     available: int = 0  # bytes of memory available on the machine when the job was planned
     default_parts: int = 1  # the number of part files of a result, unless the user specifies it
     is_tmp_bounded: bool = True  # False: tmp_estimate comes from a sample, and may be exceeded
+    threads: int = 0  # the threads of this process that run the job, unless they hand it over to the workers
+    no_threads: str = ""  # why there are no threads, if the job is of a kind that they can run
 
     @property
     def inputs(self) -> list[Input]:
@@ -142,7 +144,11 @@ def size_graph(
     _check_streams(splits)
     if slots is None and options.cluster is None:
         slots = _local_slots(graph, splits, options)
-    return _plan_tasks(graph, options, splits, CLUSTER_SLOTS if slots is None else slots)
+    sizing = _plan_tasks(graph, options, splits, CLUSTER_SLOTS if slots is None else slots)
+    obstacle = graph.stages[0].kind.obstacle_to_threads(graph, options, sizing)
+    return (
+        sizing if obstacle is None else sizing._replace(threads=0 if obstacle else sizing.workers, no_threads=obstacle)
+    )
 
 
 def size_for_cluster(graph: StageGraph, options: Options, sizing: Sizing, cluster_slots: int) -> Sizing:

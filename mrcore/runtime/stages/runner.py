@@ -196,6 +196,10 @@ class StageTasks:
 
     # ---- execution
 
+    def run_in_threads(self) -> int | None:
+        """Runs the stage without tasks and returns its part count; None if it must hand over to the workers."""
+        raise NotImplementedError
+
     def try_run_alternative(self) -> int | None:
         """Runs the whole stage with an alternative strategy and returns its part count; None if none applies."""
         return None

@@ -6,4 +6,5 @@ word count through this package.
 - Planning: ``plan`` defines the reducers, and ``shared_counts`` finds stages that can share a shuffle.
 - Driver side: ``driver`` builds the tasks, and ``distribution`` runs the bucket shuffle.
 - Tasks: start with ``tasks``. ``indexer`` and ``sort_map`` are the map sides of an index and of a sort.
+- Threads, which replace the tasks if the keys fit in memory: start with ``threads``. ``thread_choice`` decides on them.
 """

@@ -56,7 +56,7 @@ def run_distribution(tasks: TextTasks) -> Reduced | None:
     take_part = tasks.joiner.take
     (part_spec,) = tasks.specs_reading(RunSource(), 1)
     order = tasks.reducer.order if isinstance(tasks.reducer, LineSort) else None
-    has_parts = _has_parts(steps, index)
+    has_parts = keeps_parts(steps, index)
     layout = _layout(steps, index, part_spec.target, has_parts=has_parts)
     # Choose the bucket boundaries: hash ranges if the order is irrelevant, or else key ranges from a sample.
     if counts_distinct_lines(steps.graph):
@@ -139,7 +139,7 @@ def _buckets_of_column(tasks: TextTasks, layout: Layout) -> Buckets | None:
     return buckets_of_sample(sample, tasks.text.keys, layout, splits.text_bytes, is_from_starts=is_from_starts)
 
 
-def _has_parts(steps: StageSteps, index: int) -> bool:
+def keeps_parts(steps: StageSteps, index: int) -> bool:
     """Returns whether the planned partitions must be kept, because they become files or determine an order."""
     stage = steps.graph.stages[index]
     delivery = steps.deliveries.get(index)

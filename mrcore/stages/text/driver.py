@@ -200,6 +200,11 @@ class TextTasks(StageTasks):
 
     # ---- other ways to run
 
+    def run_in_threads(self) -> int | None:
+        from mrcore.stages.text.threads import ThreadedStage
+
+        return ThreadedStage(self).run()
+
     def try_run_alternative(self) -> int | None:
         """Computes a key count or a distinct-count estimate without a shuffle.
 

@@ -26,6 +26,7 @@ from mrcore.storage.inputs.mapped import shown_name
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.spec import KeyExtraction
+    from mrcore.plan.options import Options
     from mrcore.plan.physical.explain import StageText
     from mrcore.plan.physical.input_splits import Splits
     from mrcore.plan.physical.sizing import Sizing
@@ -116,6 +117,13 @@ class TextReducer(StageKind, frozen=True):
         keys = text_of(stage).keys
         record_bytes = splits.size * sum(range(keys.n_min, keys.n_max + 1)) * 5 // 4
         return DiskUse(record_bytes, record_bytes)
+
+    def obstacle_to_threads(self, graph: StageGraph, options: Options, sizing: Sizing) -> str | None:
+        if self.is_sketch or isinstance(self, LineSort):
+            return None
+        from mrcore.stages.text.thread_choice import obstacle_to_threads
+
+        return obstacle_to_threads(graph, options, sizing, is_index=isinstance(self, Index))
 
     def phases(self, stage: Stage) -> int:
         return 1 if self.is_sketch or isinstance(stage.sources[0].read, Shuffled) else super().phases(stage)

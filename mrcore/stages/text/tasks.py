@@ -35,12 +35,13 @@ from mrcore.engine.text.combiner import Combiner, Scheme
 from mrcore.engine.text.keys import KeyFeed, expander_bytes, is_copied, table_keys
 from mrcore.formats.codecs.compressed import CompressedError
 from mrcore.kernels.shuffle.bucket_sort import keys_of
+from mrcore.stages.text.top_lines import top_lines
 from mrcore.storage.intermediate.runfile import RunWriter
 from mrcore.storage.outputs.partfile import PartWriter
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Iterable
 
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.parts import Part
@@ -51,7 +52,6 @@ if TYPE_CHECKING:
 
 # The size of a top-N merge's output chunks. The minimum count can be raised only between chunks.
 TOP_BUFFER_BYTES = 64 << 10
-TOP_SPARE = 1000  # lines buffered beyond twice the top-N limit before the smallest counts are dropped
 DOCUMENT_COPIES = 3  # copies of the file names in memory, as objects and as text
 
 
@@ -289,22 +289,4 @@ def _plan_chunks(
         merge = merging.final(emit, count_min, out_bytes)
     if form == "keys":
         return merge, map(keys_of, merge)
-    return merge, _top_lines(merge, top) if top else merge
-
-
-def _top_lines(merge: Merge | BucketSorting, top: int) -> Iterator[bytes]:
-    """Yields the lines of the ``top`` largest counts, largest first, and equal counts in ascending order of their keys.
-
-    Once ``top`` lines are known, the merge is given a minimum count: keys arrive in ascending order, so a later key
-    must exceed the smallest count that is kept.
-    """
-    # (negated count, key), so that an ascending sort gives the output order
-    best: list[tuple[int, bytes]] = []
-    for chunk in merge:
-        for line in bytes(chunk).split(b"\n")[:-1]:
-            key, _, count = line.rpartition(b"\t")
-            best.append((-int(count), key))
-        if len(best) >= 2 * top + TOP_SPARE:  # rare enough that sorting costs little per line
-            best = sorted(best)[:top]
-            merge.value_min = max(merge.value_min, 1 - best[-1][0])
-    yield b"".join(b"%s\t%d\n" % (key, -count) for count, key in sorted(best)[:top])
+    return merge, top_lines(merge, top, merge) if top else merge
