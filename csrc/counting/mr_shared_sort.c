@@ -2,6 +2,7 @@
 
 #define AHEAD 12 /* how many keys ahead a loop prefetches */
 #define SUMS 1024
+#define IS_TOTAL (1u << 30) /* a bit that no id has */
 
 void mr_shared_add_up(const mr_shared_table *table, uint8_t *const *bytes, size_t threads, size_t first, size_t stop,
                       uint32_t *histogram)
@@ -44,13 +45,28 @@ void mr_shared_classify(const mr_shared_sort *sort, size_t first, size_t stop, u
     }
 }
 
+/* In `grouped`, a total replaces the key's id if it fits. The totals are thus read in the order of the ids. */
+static inline mr_shared_slot with_total(mr_shared_slot key, uint64_t total)
+{
+    if (total < IS_TOTAL)
+        key.meta = (key.meta & (MR_SHARED_HASHED | UINT32_MAX)) | (IS_TOTAL | total) << 32;
+    return key;
+}
+
+static inline uint64_t total_of(const mr_shared_table *table, mr_shared_slot key)
+{
+    const uint32_t id = mr_shared_id(key.meta);
+    return id & IS_TOTAL ? id ^ IS_TOTAL : table->totals[id];
+}
+
 void mr_shared_group(const mr_shared_sort *sort, size_t first, size_t stop, uint32_t *positions)
 {
+    const mr_shared_table *table = sort->table;
     for (size_t id = first; id < stop; id++) {
         if (sort->bucket_of[id] != MR_SHARED_NO_BUCKET) {
             mr_shared_slot *place = sort->grouped + positions[sort->bucket_of[id]]++;
             __builtin_prefetch(place + 4, 1);
-            *place = sort->table->keys[id];
+            *place = table->mode == MR_SHARED_COUNTS ? with_total(table->keys[id], table->totals[id]) : table->keys[id];
         }
     }
 }
@@ -88,20 +104,15 @@ void mr_shared_sort_bucket(const mr_shared_sort *sort, size_t first, size_t coun
 
 mr_status mr_shared_write_keys(const mr_shared_sort *sort, mr_bucket_sorter *sorter, mr_line_buffer *lines)
 {
-    const uint64_t *const totals = sort->table->totals;
     const mr_bucket_entry *const entries = sorter->entries;
     const size_t count = sorter->count;
     mr_line_buffer buffer = *lines;
     size_t i = sorter->next;
     for (; i < count && mr_has_room(&buffer); i++) {
         const uint8_t *text = sorter->data + entries[i].at;
-        uint64_t total = 0;
-        if (buffer.has_counts) {
-            const uint8_t *later = sorter->data + entries[i + AHEAD < count ? i + AHEAD : i].at;
-            __builtin_prefetch(totals + mr_shared_id(key_at(sort, later).meta));
-            if ((total = totals[mr_shared_id(key_at(sort, text).meta)]) < buffer.count_min)
-                continue;
-        }
+        const uint64_t total = buffer.has_counts ? total_of(sort->table, key_at(sort, text)) : 0;
+        if (buffer.has_counts && total < buffer.count_min)
+            continue;
         mr_begin_line(&buffer, entries[i].len);
         buffer.out = mr_put_text(buffer.out, text, entries[i].len);
         mr_end_line(&buffer, total);

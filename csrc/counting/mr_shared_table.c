@@ -7,7 +7,8 @@
 
 #define ARENA_BLOCK (32u << 10) /* bytes that a thread takes at a time */
 #define PROBES_MAX 2000         /* random keys need at most about 100; more would make the time quadratic */
-#define REHASH_AHEAD 16
+#define REHASH_AHEAD 24
+#define REHASH_BLOCK 8192 /* ids that a thread takes at a time */
 
 static const uint8_t MASKS[32] = {255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255};
 
@@ -125,6 +126,7 @@ static inline __attribute__((always_inline)) mr_status find_or_add(mr_shared_tab
                 __atomic_store_n(&slot->meta, meta, __ATOMIC_RELEASE);
                 table->keys[thread->next_id++] = (mr_shared_slot){head, meta};
                 thread->arena_at += bytes;
+                thread->added_keys++;
                 thread->longest = len > thread->longest ? len : thread->longest;
                 *found = meta;
                 return MR_OK;
@@ -142,40 +144,65 @@ static inline __attribute__((always_inline)) mr_status find_or_add(mr_shared_tab
     return MR_OVERFLOW;
 }
 
-/* Divides the block's tokens into inline and hashed ones, and starts to fetch their home slots. */
-static void prepare_probes(const mr_shared_table *table, mr_shared_thread *thread, size_t count)
+static inline mr_shared_slot inline_key(const uint8_t *key, size_t len)
+{
+    const uint8_t *mask = MASKS + 16 - (len & 15);
+    return (mr_shared_slot){(mr_load64(key) ^ MR_SHARED_LF) & mr_load64(mask),
+                            (uint32_t)((mr_load64(key + 8) ^ MR_SHARED_LF) & mr_load64(mask + 8))};
+}
+
+static inline mr_shared_slot *recent_slot(mr_shared_thread *thread, uint64_t head, uint32_t low)
+{
+    return thread->recent + ((head + low * 0xD6E8FEB86659FD93) * 0x9E3779B97F4A7C15 >> (64 - MR_SHARED_RECENT_BITS));
+}
+
+/* Finds the ids of the inline tokens that the thread has seen recently. Lists the other inline tokens in `inlined`, and
+ * all hashed ones in `hashed`. It has no branch to mispredict, and meanwhile fetches the next block from `ahead`. */
+static void find_recent(mr_shared_thread *thread, size_t count, uintptr_t ahead)
+{
+    const mr_token_block *block = &thread->block;
+    size_t inline_count = 0, hashed_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        const size_t start = block->start[i], len = block->end[i] - start, is_inline = len - 1 < MR_SHARED_INLINE;
+        const mr_shared_slot key = inline_key(thread->text + start, len);
+        const mr_shared_slot recent = *recent_slot(thread, key.head, (uint32_t)key.meta);
+        __builtin_prefetch((const void *)(ahead + start));
+        thread->ids[i] = (uint32_t)(recent.meta >> 32);
+        thread->inlined.token[inline_count] = thread->hashed.token[hashed_count] = (uint16_t)i;
+        inline_count += is_inline & (((recent.head ^ key.head) | (uint32_t)(recent.meta ^ key.meta)) != 0);
+        hashed_count += !is_inline;
+    }
+    thread->inlined.count = inline_count;
+    thread->hashed.count = hashed_count;
+}
+
+/* Starts to fetch the home slots of the listed tokens. */
+static void prepare_probes(const mr_shared_table *table, mr_shared_thread *thread)
 {
     const mr_shared_slot *const slots = table->slots;
     const uint32_t slot_count = table->slot_count;
     const mr_token_block *block = &thread->block;
     mr_shared_probes *inlined = &thread->inlined, *hashed = &thread->hashed;
-    size_t inline_count = 0;
-    for (size_t i = 0; i < count; i++) {
-        inlined->token[inline_count] = hashed->token[i - inline_count] = (uint16_t)i;
-        inline_count += (size_t)(block->end[i] - block->start[i]) - 1 < MR_SHARED_INLINE;
-    }
-    inlined->count = inline_count;
-    hashed->count = count - inline_count;
-    for (size_t j = 0; j < inline_count; j++) {
-        const size_t i = inlined->token[j], start = block->start[i];
-        const uint8_t *mask = MASKS + 16 - (block->end[i] - start), *key = thread->text + start;
-        const uint64_t head = (mr_load64(key) ^ MR_SHARED_LF) & mr_load64(mask);
-        const uint32_t low = (uint32_t)((mr_load64(key + 8) ^ MR_SHARED_LF) & mr_load64(mask + 8));
-        const uint32_t home = home_of_inline(head, low, slot_count);
-        __builtin_prefetch(slots + home);
-        inlined->head[j] = head;
-        inlined->low[j] = low;
-        inlined->home[j] = home;
-    }
-    for (size_t j = 0; j < count - inline_count; j++) {
+    for (size_t j = 0, count = hashed->count; j < count; j++) {
         const size_t i = hashed->token[j];
         hashed->head[j] = hash_of(thread->text + block->start[i], (size_t)(block->end[i] - block->start[i]));
         hashed->home[j] = home_of_hash(hashed->head[j], slot_count);
         __builtin_prefetch(slots + hashed->home[j]);
     }
+    for (size_t j = 0, count = inlined->count; j < count; j++) {
+        const size_t i = inlined->token[j];
+        const mr_shared_slot key =
+            inline_key(thread->text + block->start[i], (size_t)(block->end[i] - block->start[i]));
+        const uint32_t home = home_of_inline(key.head, (uint32_t)key.meta, slot_count);
+        __builtin_prefetch(slots + home);
+        inlined->head[j] = key.head;
+        inlined->low[j] = (uint32_t)key.meta;
+        inlined->home[j] = home;
+    }
 }
 
-/* Finds the ids of the inline tokens. The first loop tries only the home slots, and has no branch to mispredict. */
+/* Finds the ids of the listed inline tokens. The first loop tries only the home slots, and has no branch to mispredict.
+ */
 static mr_status find_inline(mr_shared_table *table, mr_shared_thread *thread)
 {
     const mr_shared_slot *const slots = table->slots;
@@ -197,6 +224,9 @@ static mr_status find_inline(mr_shared_table *table, mr_shared_thread *thread)
             return status;
         thread->ids[probes->token[j]] = mr_shared_id(meta);
     }
+    for (size_t j = 0, count = probes->count; j < count; j++)
+        *recent_slot(thread, probes->head[j], probes->low[j]) =
+            (mr_shared_slot){probes->head[j], (uint64_t)thread->ids[probes->token[j]] << 32 | probes->low[j]};
     return MR_OK;
 }
 
@@ -244,9 +274,10 @@ static mr_status compare_hashed(const mr_shared_table *table, const mr_shared_th
 }
 
 /* Sets `ids` for the tokens of the block. After MR_NEED_ROOM, it can simply be repeated. */
-static mr_status find_ids(mr_shared_table *table, mr_shared_thread *thread, size_t count)
+static mr_status find_ids(mr_shared_table *table, mr_shared_thread *thread, size_t count, uintptr_t ahead)
 {
-    prepare_probes(table, thread, count);
+    find_recent(thread, count, ahead);
+    prepare_probes(table, thread);
     mr_status status = find_hashed(table, thread);
     if (status == MR_OK)
         status = find_inline(table, thread);
@@ -412,7 +443,7 @@ static mr_status feed_block(mr_shared_table *table, mr_shared_thread *thread, co
         return MR_OVERFLOW;
     if (table->mode == MR_SHARED_BIGRAMS)
         count = mark_lines(thread, count, *used);
-    mr_status status = find_ids(table, thread, count);
+    mr_status status = find_ids(table, thread, count, (uintptr_t)text + copied);
     return status == MR_OK ? record(table, thread, count) : status;
 }
 
@@ -432,28 +463,50 @@ mr_status mr_shared_feed(mr_shared_table *table, mr_shared_thread *thread, const
     return MR_OK;
 }
 
+double mr_shared_singleton_share(const mr_shared_table *table, const mr_shared_thread *thread)
+{
+    if (table->mode != MR_SHARED_COUNTS) {
+        const uint64_t repeats = thread->tokens - thread->added_keys;
+        return repeats < thread->added_keys ? 1 - (double)repeats / (double)thread->added_keys : 0;
+    }
+    uint32_t seen = 0, singletons = 0;
+    for (size_t id = 0, ids = mr_shared_used(table).ids; id < ids; id++) {
+        seen += thread->bytes[id] != 0;
+        singletons += thread->bytes[id] == 1;
+    }
+    return seen ? (double)singletons / seen : 0;
+}
+
 static inline uint32_t home_of_key(mr_shared_slot key, uint32_t slot_count)
 {
     return key.meta & MR_SHARED_HASHED ? home_of_hash(key.head, slot_count)
                                        : home_of_inline(key.head, (uint32_t)key.meta, slot_count);
 }
 
-void mr_shared_rehash(mr_shared_table *table)
+static void rehash_ids(mr_shared_table *table, size_t first, size_t stop)
 {
     const uint32_t slot_count = table->slot_count;
-    const size_t ids = table->used.ids;
-    uint32_t homes[REHASH_AHEAD] = {0};
-    /* The ids below MR_SHARED_ID_BLOCK are unused, so they need no entry in `homes`. */
-    for (size_t id = 0; id < ids; id++) {
-        uint32_t at = homes[id % REHASH_AHEAD];
-        if (id + REHASH_AHEAD < ids) {
-            homes[id % REHASH_AHEAD] = home_of_key(table->keys[id + REHASH_AHEAD], slot_count);
-            __builtin_prefetch(table->slots + homes[id % REHASH_AHEAD], 1);
-        }
-        if (!table->keys[id].head)
+    for (size_t id = first; id < stop; id++) {
+        if (id + REHASH_AHEAD < stop)
+            __builtin_prefetch(table->slots + home_of_key(table->keys[id + REHASH_AHEAD], slot_count), 1);
+        const mr_shared_slot key = table->keys[id];
+        if (!key.head)
             continue;
-        while (table->slots[at].head)
-            at = at + 1 < slot_count ? at + 1 : 0;
-        table->slots[at] = table->keys[id];
+        for (uint32_t at = home_of_key(key, slot_count);; at = at + 1 < slot_count ? at + 1 : 0) {
+            mr_shared_slot *slot = table->slots + at;
+            uint64_t other = __atomic_load_n(&slot->head, __ATOMIC_RELAXED);
+            if (!other &&
+                __atomic_compare_exchange_n(&slot->head, &other, key.head, 0, __ATOMIC_RELAXED, __ATOMIC_RELAXED)) {
+                slot->meta = key.meta;
+                break;
+            }
+        }
     }
+}
+
+void mr_shared_rehash(mr_shared_table *table)
+{
+    const size_t ids = table->used.ids;
+    for (size_t first; (first = __atomic_fetch_add(&table->rehashed_ids, REHASH_BLOCK, __ATOMIC_RELAXED)) < ids;)
+        rehash_ids(table, first, first + REHASH_BLOCK < ids ? first + REHASH_BLOCK : ids);
 }

@@ -27,7 +27,7 @@
  * 4. The counters hand out disjoint ranges, and the totals are only added to, so relaxed operations suffice.
  * 5. Everything else is written by one thread, and read by others only after all calls of mr_shared_feed() have
  *    returned. The caller must order these with a lock or by joining the threads. The same holds for a change of the
- *    limits, and for mr_shared_rehash().
+ *    limits, and for mr_shared_rehash(), whose threads claim slots as in 1, but read no `meta`.
  */
 #ifndef MR_SHARED_TABLE_H
 #define MR_SHARED_TABLE_H
@@ -42,8 +42,9 @@ _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the slots hold the by
 #define MR_SHARED_KEY_MAX (1u << 20) /* the longest key */
 #define MR_SHARED_SLACK 64           /* bytes that may be accessed after a key in any buffer */
 #define MR_SHARED_ID_BLOCK 256       /* ids that a thread takes at a time */
-#define MR_SHARED_CHUNK (1u << 15)   /* entries in a chunk of the stream */
-#define MR_SHARED_MARK (1u << 31)    /* see mr_shared_mode */
+#define MR_SHARED_RECENT_BITS 13
+#define MR_SHARED_CHUNK (1u << 15) /* entries in a chunk of the stream */
+#define MR_SHARED_MARK (1u << 31)  /* see mr_shared_mode */
 #define MR_SHARED_HASHED (1ull << 63)
 #define MR_SHARED_LF 0x0A0A0A0A0A0A0A0Aull
 
@@ -76,8 +77,9 @@ typedef struct {
     uint64_t *totals;        /* by id */
     uint8_t *arena;          /* a uint32_t length before each key; less than 16 GiB, and MR_SHARED_SLACK more */
     uint32_t *stream;        /* the chunks */
-    mr_shared_amounts limit; /* limit.ids is less than 2^31 */
+    mr_shared_amounts limit; /* limit.ids is at most 2^30 */
     _Alignas(64) mr_shared_amounts used;
+    size_t rehashed_ids;
 } mr_shared_table;
 
 /* The tokens of a block that are either all inline or all hashed. */
@@ -100,7 +102,7 @@ typedef struct {
     size_t key_max;    /* at most MR_SHARED_KEY_MAX */
     uint32_t document; /* the caller may change it between calls */
 
-    uint64_t tokens;
+    uint64_t tokens, added_keys;
     size_t longest;            /* the length of the longest key that this thread has added to the arena */
     mr_shared_amounts missing; /* after MR_NEED_ROOM, what the limits lack */
 
@@ -115,6 +117,9 @@ typedef struct {
     uint32_t ids[MR_TOKEN_BLOCK];
     uint16_t missed[MR_TOKEN_BLOCK];
     mr_shared_probes inlined, hashed;
+    /* Copies of the slots of recent inline keys. The frequent ones are scattered over the table, where each would take
+     * a cache line and an entry of the TLB. */
+    _Alignas(16) mr_shared_slot recent[1 << MR_SHARED_RECENT_BITS];
 } mr_shared_thread;
 
 /* Records the tokens that end in text[0, len). With `final`, the end of the text ends the last token and line. Many
@@ -127,7 +132,12 @@ typedef struct {
 mr_status mr_shared_feed(mr_shared_table *table, mr_shared_thread *thread, const uint8_t *text, size_t len, int final,
                          size_t *consumed);
 
-/* Fills the slots, which must be zeroed, from `keys`. Early keys are the frequent ones, and get their home slots. */
+/* Estimates the share of a thread's keys that it has seen only once. Without counts, this is a lower bound. Only that
+ * thread may call it. */
+double mr_shared_singleton_share(const mr_shared_table *table, const mr_shared_thread *thread);
+
+/* Fills the slots from `keys`, after the caller has zeroed them and `rehashed_ids`. Many threads may call this at once,
+ * and share the work. Early keys are the frequent ones, and get their home slots. */
 void mr_shared_rehash(mr_shared_table *table);
 
 /* Returns what the threads have taken so far. They may still be running. */

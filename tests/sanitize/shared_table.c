@@ -25,6 +25,12 @@ typedef struct {
     dice dice;
 } feeder;
 
+static void *rehash(void *table)
+{
+    mr_shared_rehash(table);
+    return NULL;
+}
+
 /* Raises the limits a little, as mrcore/kernels/counting/shared_table.pyx does in larger steps. */
 static void grow(shared_job *job, mr_shared_amounts missing)
 {
@@ -37,7 +43,11 @@ static void grow(shared_job *job, mr_shared_amounts missing)
         table->slot_count = 2 * (uint32_t)table->limit.ids;
         free(table->slots);
         table->slots = fresh_slots(table->slot_count * sizeof(mr_shared_slot));
-        mr_shared_rehash(table);
+        table->rehashed_ids = 0;
+        pthread_t helper;
+        CHECK(!pthread_create(&helper, NULL, rehash, table));
+        rehash(table);
+        CHECK(!pthread_join(helper, NULL));
     }
     CHECK(table->limit.ids <= IDS_MAX && table->limit.arena_bytes <= ARENA_BYTES && table->limit.chunks <= CHUNKS_MAX);
     pthread_rwlock_unlock(&job->lock);

@@ -19,6 +19,7 @@ cdef extern from "counting/mr_shared_table.h" nogil:
         uint8_t *arena
         uint32_t *stream
         mr_shared_amounts limit, used
+        size_t rehashed_ids
     ctypedef struct mr_shared_thread:
         mr_tokenizer tokenizer
         mr_tokenize_fn tokenize, find_lines
@@ -31,6 +32,7 @@ cdef extern from "counting/mr_shared_table.h" nogil:
         mr_shared_amounts missing
     mr_status mr_shared_feed(mr_shared_table *table, mr_shared_thread *thread, const uint8_t *text, size_t size,
                              int final, size_t *consumed)
+    double mr_shared_singleton_share(const mr_shared_table *table, const mr_shared_thread *thread)
     void mr_shared_rehash(mr_shared_table *table)
     mr_shared_amounts mr_shared_used(const mr_shared_table *table)
     const uint8_t *mr_shared_text(const mr_shared_table *table, mr_shared_slot key, uint8_t *scratch, size_t *size)

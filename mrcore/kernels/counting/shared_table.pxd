@@ -21,4 +21,5 @@ cdef class SharedTable:
     cdef public double expected_growth
     cdef size_t bytes_of(self, _c.mr_shared_amounts amounts) noexcept
     cdef int grow(self, _c.mr_shared_amounts missing) except -1
+    cdef int rehash(self) except -1
     cdef int raise_limits(self, _c.mr_shared_amounts missing) except -1

@@ -4,6 +4,8 @@ Each array is mapped at the largest size that the budget allows, and takes memor
 ever moves. Threads hold a read lock while they feed text. A thread that reaches a limit takes the write lock to raise
 it.
 """
+import threading
+
 from libc.string cimport memset
 
 from mrcore.kernels.base._c cimport uint8_t, uint32_t, uint64_t
@@ -19,7 +21,8 @@ cdef enum:
     SLOTS_PER_ID = 2  # so that the slots can later hold both the grouped keys and their spellings
     # An id takes its slots, a copy of its key, a total, a bucket's number, and three entries for its rank.
     ID_BYTES = (SLOTS_PER_ID + 1) * 16 + 8 + 2 + 3 * 4
-    GROWTH_MAX = 6
+    GROWTH_MAX = 8
+    REHASH_IDS_PER_THREAD = 1 << 16
     ARENA_STEP = 32 << 20
     CHUNKS_STEP = 256
     LOCK_OFFSET = 2048  # every feed writes to the lock, so it must not share a cache line with the table's fields
@@ -81,6 +84,11 @@ cdef class SharedTable:
     def ids(self):
         """The number of ids that the threads have taken, which slightly exceeds the number of keys."""
         return _c.mr_shared_used(self.table).ids
+
+    @property
+    def arena_bytes(self):
+        """The memory of the keys that are too long for a slot."""
+        return _c.mr_shared_used(self.table).arena_bytes
 
     @property
     def key_bytes(self):
@@ -148,9 +156,30 @@ cdef class SharedTable:
         if needs_ids:
             with nogil:
                 memset(table.slots, 0, table.slot_count * sizeof(_c.mr_shared_slot))
-                table.slot_count = SLOTS_PER_ID * limit.ids
-                _c.mr_shared_rehash(table)
+            table.slot_count = SLOTS_PER_ID * limit.ids
+            self.rehash()
         return 0
+
+    cdef int rehash(self) except -1:
+        """Refills the slots. The other feeds wait for the lock, so new threads use their cores meanwhile."""
+        helpers = []
+        self.table.rehashed_ids = 0
+        try:
+            for _ in range(1, min(self.thread_count, self.table.used.ids // REHASH_IDS_PER_THREAD)):
+                helper = threading.Thread(target=self._rehash_some, name="mrcore-counter", daemon=True)
+                helper.start()
+                helpers.append(helper)
+        except RuntimeError:  # the system's limit; fewer threads do the same work
+            pass
+        finally:
+            self._rehash_some()
+            for helper in helpers:
+                helper.join()
+        return 0
+
+    def _rehash_some(self):
+        with nogil:
+            _c.mr_shared_rehash(self.table)
 
 
 cdef struct feed_call:
@@ -203,6 +232,11 @@ cdef class TableFeed:
     def tokens(self):
         """The number of tokens that it has found."""
         return self.thread.tokens
+
+    @property
+    def singleton_share(self):
+        """About what share of its keys it has found only once. Only its own thread may ask."""
+        return _c.mr_shared_singleton_share(self.table.table, self.thread)
 
     def begin_document(self, uint32_t number):
         """Sets the document of the following text."""

@@ -31,11 +31,20 @@ if TYPE_CHECKING:
 PIECES_PER_THREAD = 16
 PIECE_BYTES_MIN = config.MIB
 PIECE_BYTES_MAX = 16 * config.MIB
+FIRST_WINDOW_BYTES = 128 * config.KIB  # so that little is wasted on a text that the workers count faster
 WINDOW_BYTES = config.MIB  # a thread that grows the table waits for the others to finish their windows
 # The memory of the whole text is predicted from the first parts of it, which are compared with each other.
 FIRST_SHARE = 1 / 64
 LAST_SHARE = 1 / 12
 VOCABULARY_EXPONENT = 0.75  # the number of keys grows about as this power of the text's size (Heaps' law)
+# A short key that occurs only once, such as an identifier in a log, costs the table about three times as much as it
+# costs the workers. Enough of them outweigh the time that the workers need to start. Natural text has a share of 0.5 to
+# 0.8. Long keys cost the workers as much, because they copy them through files.
+SINGLETON_SHARE_MAX = 0.88
+SINGLETON_SHARE_MAX_IN_FEW = 0.97  # applies to the first SAMPLE_TOKENS, in which all keys have had few chances
+SAMPLE_TOKENS = 50_000
+SINGLETONS_MAX = 2_000_000
+SHORT_KEY_BYTES = 64
 
 
 class TableMap:
@@ -101,6 +110,8 @@ class TableMap:
             sink.read_bytes += count
             if count:
                 self._predict_memory()
+                self._check_repeats(sink)
+                sink.window = WINDOW_BYTES
 
         env = TaskEnv(progress)
         env.folder = self._folder
@@ -113,6 +124,19 @@ class TableMap:
             self._findings[number] = findings.take()
 
         return feed_piece
+
+    def _check_repeats(self, sink: _TableSink) -> None:
+        """Gives up near the start of a text whose keys hardly repeat."""
+        table = self._table
+        share = self.read_bytes / self._planned_bytes
+        share_max = SINGLETON_SHARE_MAX if sink.table_feed.tokens > SAMPLE_TOKENS else SINGLETON_SHARE_MAX_IN_FEW
+        if (
+            share < LAST_SHARE
+            and table.ids > SINGLETONS_MAX * share
+            and table.arena_bytes < SHORT_KEY_BYTES * table.ids
+            and sink.table_feed.singleton_share > share_max
+        ):
+            raise TableUnfit("most keys occur only once")
 
     def _predict_memory(self) -> None:
         """Tells the table how far it will grow, and gives up early if it will outgrow its budget."""
@@ -148,12 +172,12 @@ def _pieces_of(source: TextSource, piece_bytes: int) -> Iterator[Span]:
 class _TableSink:
     """Connects a :class:`mrcore.engine.text.keys.KeyFeed` to the table: as its sink, or as its expander of bigrams."""
 
-    window = WINDOW_BYTES
     key_share = GIANT_SHARE + 1
     want = 0
 
     def __init__(self, table: SharedTable, keys: KeyExtraction, memory: int) -> None:
         self.memory = memory
+        self.window = min(FIRST_WINDOW_BYTES, WINDOW_BYTES)
         self.read_bytes = 0
         # Longer keys are left to the workers, which may have to refuse them.
         key_max = min(KEY_MAX, memory // self.key_share // 4)

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import contextlib
 import time
-import traceback
 
 from msgspec.structs import replace
 
@@ -42,7 +41,7 @@ if TYPE_CHECKING:
 
 HISTORY_POLL_S = 0.2
 TEXT_BYTES_PER_ID = 256  # for the first size of the table
-FIRST_IDS_MAX = 1 << 19
+FIRST_IDS_MAX = 1 << 16
 TOP_CHUNK_BYTES = 16 << 10  # Python parses every line, and can raise the least count only between chunks
 
 
@@ -78,7 +77,7 @@ class ThreadedStage:
         try:
             return self._run()
         except BaseException as error:
-            traceback.clear_frames(error.__traceback__)  # a notebook keeps the last error, which would keep the table
+            _clear_frames(error)  # a notebook keeps the last error, which would keep the table
             raise
 
     def _run(self) -> int | None:
@@ -93,7 +92,7 @@ class ThreadedStage:
             self._control.say(Consumed(-self._reported_bytes))
             self._control.say(AttemptEnded(attempt, "", "discarded", f"the workers take over: {error}"))
             steps.sizing = steps.sizing._replace(threads=0, no_threads=str(error))
-            traceback.clear_frames(error.__traceback__)  # frees the table before the workers start
+            _clear_frames(error)  # frees the table before the workers start
             return None
         self._control.say(AttemptEnded(attempt, "", "committed", numbers=numbers_of(mapped)))
         self._tasks.count_maps([mapped])
@@ -217,3 +216,9 @@ class ThreadedStage:
 
         delivery.write(blocks(), 0)
         return TaskResult(0, b"", 0, bytes_out, 0, delivery.records)
+
+
+def _clear_frames(error: BaseException) -> None:
+    import traceback
+
+    traceback.clear_frames(error.__traceback__)

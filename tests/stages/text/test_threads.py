@@ -96,7 +96,7 @@ def outcome(capfd, output, *command):
 def compare_random_job(seed, folder, monkeypatch, capfd):
     draw = random.Random(seed)
     monkeypatch.setattr(threads, "FIRST_IDS_MAX", draw.choice([1, 1 << 14]))
-    monkeypatch.setattr(thread_map._TableSink, "window", draw.choice([300, 5000, 1 << 20]))
+    monkeypatch.setattr(thread_map, "WINDOW_BYTES", draw.choice([300, 5000, 1 << 20]))
     monkeypatch.setattr(thread_reduce, "BUCKET_BYTES", draw.choice([2000, 1 << 18]))
     monkeypatch.setattr(thread_reduce, "BIN_PAIRS", draw.choice([16, 1 << 14]))
     monkeypatch.setattr(thread_reduce, "CHUNK_BYTES", draw.choice([50, 1 << 16]))
@@ -205,7 +205,7 @@ def test_keys_that_outgrow_the_budget_go_to_the_workers_early(tmp_path, capfd, m
     path = tmp_path / "distinct.txt"
     path.write_text("".join(f"{number} +{number}\n" for number in range(400_000)))
     monkeypatch.setattr(threads, "table_bytes", lambda text, sizing: 16 << 20)
-    monkeypatch.setattr(thread_map._TableSink, "window", 10_000)
+    monkeypatch.setattr(thread_map, "WINDOW_BYTES", 10_000)
     maps = []
     monkeypatch.setattr(threads, "TableMap", lambda *arguments: maps.append(thread_map.TableMap(*arguments)) or maps[0])
     assert outcome(capfd, tmp_path / "out", verb, path, "-j", 2) == outcome(
@@ -213,6 +213,29 @@ def test_keys_that_outgrow_the_budget_go_to_the_workers_early(tmp_path, capfd, m
     )
     assert finished == [False]
     assert maps[0].read_bytes < path.stat().st_size / 10
+
+
+@pytest.mark.parametrize(
+    ("command", "line", "is_finished"),
+    [
+        ("wordcount", "{0} +{0}\n", False),
+        ("wordcount", "GET /index.html HTTP/1.1 200 request {0}\n", False),
+        ("ngrams", "{0} +{0}\n", False),
+        ("distinct --of lines", "{0}\n", False),
+        ("distinct --of lines", "{0:100}\n", True),
+        ("wordcount", "{0} {0}\n", True),
+    ],
+)
+def test_many_short_keys_that_occur_once_go_to_the_workers(
+    tmp_path, capfd, monkeypatch, finished, command, line, is_finished
+):
+    path = tmp_path / "identifiers.txt"
+    path.write_text("".join(map(line.format, range(100_000))))
+    monkeypatch.setattr(thread_map, "SINGLETONS_MAX", 50_000)
+    monkeypatch.setattr(thread_map, "WINDOW_BYTES", path.stat().st_size // 50)
+    seen = outcome(capfd, tmp_path / "out", *command.split(), path, "-j", 1)
+    assert seen == outcome(capfd, tmp_path / "tasks", *command.split(), path, "-j", 0)
+    assert finished == [is_finished]
 
 
 def damaged_inputs(folder):
@@ -241,7 +264,7 @@ def test_bad_input_has_the_outcome_of_the_workers(tmp_path, capfd, monkeypatch, 
 def after_first_window(monkeypatch, action):
     """Calls ``action`` in a counting thread, while most of the input is still unread."""
     actions = [action]
-    monkeypatch.setattr(thread_map._TableSink, "window", 1000)
+    monkeypatch.setattr(thread_map, "WINDOW_BYTES", 1000)
     monkeypatch.setattr(thread_map.TableMap, "_predict_memory", lambda self: actions and actions.pop()())
 
 
