@@ -38,13 +38,12 @@ FIRST_SHARE = 1 / 64
 LAST_SHARE = 1 / 12
 VOCABULARY_EXPONENT = 0.75  # the number of keys grows about as this power of the text's size (Heaps' law)
 # A short key that occurs only once, such as an identifier in a log, costs the table about three times as much as it
-# costs the workers. Enough of them outweigh the time that the workers need to start. Natural text has a share of 0.5 to
-# 0.8. Long keys cost the workers as much, because they copy them through files.
-SINGLETON_SHARE_MAX = 0.88
-SINGLETON_SHARE_MAX_IN_FEW = 0.97  # applies to the first SAMPLE_TOKENS, in which all keys have had few chances
-SAMPLE_TOKENS = 50_000
+# costs the workers. Enough of them outweigh the time that the workers need to start. Long keys cost the workers as much,
+# because they copy them through files.
 SINGLETONS_MAX = 2_000_000
 SHORT_KEY_BYTES = 64
+# The highest share of such keys, after a thread has seen this many tokens. Natural text has a share of 0.5 to 0.8.
+SINGLETON_SHARES_MAX = {1500: 0.97, 50_000: 0.88}
 
 
 class TableMap:
@@ -110,7 +109,7 @@ class TableMap:
             sink.read_bytes += count
             if count:
                 self._predict_memory()
-                self._check_repeats(sink)
+                self._check_repeats(sink.table_feed)
                 sink.window = WINDOW_BYTES
 
         env = TaskEnv(progress)
@@ -125,16 +124,16 @@ class TableMap:
 
         return feed_piece
 
-    def _check_repeats(self, sink: _TableSink) -> None:
+    def _check_repeats(self, table_feed: TableFeed) -> None:
         """Gives up near the start of a text whose keys hardly repeat."""
         table = self._table
         share = self.read_bytes / self._planned_bytes
-        share_max = SINGLETON_SHARE_MAX if sink.table_feed.tokens > SAMPLE_TOKENS else SINGLETON_SHARE_MAX_IN_FEW
+        share_max = min([most for tokens, most in SINGLETON_SHARES_MAX.items() if table_feed.tokens > tokens], default=1)
         if (
             share < LAST_SHARE
             and table.ids > SINGLETONS_MAX * share
             and table.arena_bytes < SHORT_KEY_BYTES * table.ids
-            and sink.table_feed.singleton_share > share_max
+            and table_feed.singleton_share > share_max
         ):
             raise TableUnfit("most keys occur only once")
 
