@@ -225,7 +225,8 @@ def profile(workload: Workload, options: argparse.Namespace, source: Path, worke
     with tempfile.TemporaryDirectory(dir=source.parent) as name:
         folder = Path(name)
         command = workload.command(options.mrcore, source, str(workers))
-        used = measure(command, cwd=folder, env=environment(folder) | {"XDG_STATE_HOME": name})
+        # The shares are those of worker processes. Threads would count as part of the driver.
+        used = measure(command, cwd=folder, env=environment(folder) | {"XDG_STATE_HOME": name, "MRCORE_THREADS": "0"})
         if used.status:
             raise SystemExit(f"scaling.py: exit status {used.status}: {' '.join(map(str, command))}")
         digest = answers.read_bytes(folder, folder / workload.output, source).hash_sum

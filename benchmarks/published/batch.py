@@ -17,7 +17,7 @@ BETTER = "DuckDB or Polars"
 _CORPUS_NAMES = (
     "zipf-256m", "zipf-1g", "linux-1g", "numbered-512m", "tree-25k", "distinct-512m", "messages-256m", "lines-1g",
     "lines-5g", "pairs-282m", "users-5m", "rows-20m", "rows-100m", "jsonl-100m", "gz-jsonl-20m", "db-benchmark-10m",
-    "users-100m", "edges-10m",
+    "users-100m", "edges-10m", "distinct-64m",
 )  # fmt: skip
 CORPORA = made_by("corpora", PYTHON, BENCHMARKS / "corpora/make.py", *_CORPUS_NAMES, "--into")
 TRANSLATIONS = made_by("translations", PYTHON, BENCHMARKS / "corpora/make.py", "manuals", "--into")
@@ -115,6 +115,11 @@ TEXT_VERBS = Measurement(
 REAL_WORDS = Measurement(
     "real-words", "jobs/bench_text.py", [TRANSLATIONS / "manuals", "--cases", "words/txt=all", "words/gz=all"]
 )
+THREADS = Measurement(
+    "threads",
+    "jobs/bench_threads.py",
+    [TRANSLATIONS / "manuals/txt", CORPORA / "zipf-256m.txt", CORPORA / "distinct-64m.txt"],
+)
 _FUNCTION_CASES = ("wordcount", "wordcount-combiner", "cleaned-words", "untranslated", "fields", "join", "pagerank")
 FUNCTIONS = Measurement(
     "functions",
@@ -195,6 +200,16 @@ TABLES: dict[str, list[Row]] = {
         ByFormat("writing distinct lines", TEXT_VERBS, "values"),
         ByFormat("sort with keys", TEXT_VERBS, "sort"),
         ByFormat("exact `dedup`", TEXT_VERBS, "dedup"),
+    ],
+    "threads": [
+        Compared("words", THREADS, "words"),
+        Compared("the same with `-j 32`, CPU time", THREADS, "words-32", quantity="cpu_s"),
+        Compared("bigrams", THREADS, "bigrams"),
+        Compared("index", THREADS, "index"),
+        Compared("writing distinct lines", THREADS, "lines"),
+        Compared("words, 256 MiB of synthetic text", THREADS, "zipf"),
+        Compared("words, 64 MiB of distinct tokens; hands over", THREADS, "distinct"),
+        Compared("bigrams in 200 MiB; hands over", THREADS, "outgrown"),
     ],
     "sort": [
         Compared("1 GiB of kernel source", SORT_LINUX),
@@ -309,7 +324,7 @@ TABLES: dict[str, list[Row]] = {
         Figure("a Python program that groups 1,000 rows", STARTUP, "startup/query"),
         Figure("512 MiB of distinct tokens, `--memory 128MiB`", MEMORY, "memory/128MiB", "{memory_bytes}, {seconds}"),
         Figure("the same, `--memory 20MiB`", MEMORY, "memory/20MiB", "{memory_bytes}, {seconds}"),
-        Figure("CPU time of `-j 64` over `-j 2`, 1 GiB: word count", SCALING, "zipf/1024/64", "{cpu_factor} times"),
+        Figure("CPU time of 64 workers over 2, 1 GiB: word count", SCALING, "zipf/1024/64", "{cpu_factor} times"),
         Figure("the same: sort", SCALING, "sort/1024/64", "{cpu_factor} times"),
         Figure("the same: 100,000 groups of CSV", SCALING, "groups/1024/64", "{cpu_factor} times"),
     ],

@@ -18,7 +18,7 @@ LOWERING = {
     "mrcore/streaming/planner/view_forms.py": "it rewrites a lowered aggregation, so that it leaves states for a view",
 }
 REDUCER_CLASSES = {"StageKind", "GroupPairs"}  # besides those that are imported from a kind's folder
-INTERFACE_MEMBERS_MAX = 24
+INTERFACE_MEMBERS_MAX = 25
 
 
 def kinds_stay_in_their_folders(tree):

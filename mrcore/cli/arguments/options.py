@@ -165,7 +165,7 @@ def add_common(parser: Parser, *, parts: bool = True) -> None:
             help="write the output as one file, sorted as a whole, instead of a directory",
         )
     common.add_argument(
-        "-j", "--workers", type=int, metavar="N", help="worker processes, 0 for none (default: one per core)"
+        "-j", "--workers", type=int, metavar="N", help="worker processes or threads, 0 for none (default: one per core)"
     )
     common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available RAM)")
     add_output_format(output_group)

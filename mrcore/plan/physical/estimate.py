@@ -34,7 +34,7 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
     lines.append(f"workers    {cluster_workers if is_elsewhere else local_workers}")
     if sizing.threads:
         shared = f"{sizing.threads} in this process count into one table"
-        lines.append(f"threads    {shared}; the workers run the tasks above only if the keys do not fit in memory")
+        lines.append(f"threads    {shared}; the workers run the tasks above only if the keys do not suit it")
     elif sizing.no_threads:
         lines.append(f"threads    none: {sizing.no_threads}")
     user_memory = "" if sizing.tmp_estimate is not None else " plus what user functions hold"

@@ -44,7 +44,7 @@ def obstacle_to_threads(graph: StageGraph, options: Options, sizing: Sizing, *, 
     stage = graph.stages[0]
     text = stage.sources[0].read
     if len(graph.stages) > 1 or graph.calls_user or graph.is_stream or not isinstance(text, Text):
-        return "the job does more than count"
+        return "the job converts its result, or has further steps"
     if obstacle := _obstacle_in_input(text, sizing.splits[0, 0], sizing.workers) or _obstacle_in_output(stage, sizing):
         return obstacle
     keys = text.keys

@@ -128,7 +128,9 @@ class TableMap:
         """Gives up near the start of a text whose keys hardly repeat."""
         table = self._table
         share = self.read_bytes / self._planned_bytes
-        share_max = min([most for tokens, most in SINGLETON_SHARES_MAX.items() if table_feed.tokens > tokens], default=1)
+        share_max = min(
+            [most for tokens, most in SINGLETON_SHARES_MAX.items() if table_feed.tokens > tokens], default=1
+        )
         if (
             share < LAST_SHARE
             and table.ids > SINGLETONS_MAX * share

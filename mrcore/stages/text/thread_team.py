@@ -26,10 +26,15 @@ class ThreadTeam:
 
     Args:
         poll: called often in the job's thread while it waits. It may raise to stop the step.
+
+    Attributes:
+        has_failed: a step has raised the error of one of its threads, or could not start any. An error that a signal
+            handler raises in the job's thread does not count.
     """
 
     def __init__(self, size: int, poll: Callable[[], None]) -> None:
         self.size = size
+        self.has_failed = False
         self._poll = poll
         self._is_stopped = False
         self._errors: list[BaseException] = []
@@ -114,10 +119,13 @@ class ThreadTeam:
                 thread = threading.Thread(target=run, name="mrcore-counter", daemon=True)
                 try:
                     thread.start()
-                except RuntimeError:  # the system's limit; fewer threads do the same work
-                    if not threads:
+                except RuntimeError:
+                    if thread in threading.enumerate():  # it has started, so this is the error of a signal handler
                         raise
-                    break
+                    if threads:  # the system's limit; fewer threads do the same work
+                        break
+                    self.has_failed = True
+                    raise
                 threads.append(thread)
             yield len(threads)
         finally:
@@ -129,13 +137,16 @@ class ThreadTeam:
     def _wait_for(self, source: queue.SimpleQueue[T]) -> T:
         while True:
             self._poll()
-            try:
-                return source.get(timeout=POLL_S)
-            except queue.Empty:
-                pass
-            finally:
-                if self._errors:
-                    raise self._errors[0]
+            with contextlib.suppress(queue.Empty):
+                item = source.get(timeout=POLL_S)
+                self._raise_first_error()
+                return item
+            self._raise_first_error()
+
+    def _raise_first_error(self) -> None:
+        if self._errors:
+            self.has_failed = True
+            raise self._errors[0]
 
 
 class _BufferRing:

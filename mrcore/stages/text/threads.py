@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from mrcore.base.ids import AttemptId
 from mrcore.engine.parts import open_part
 from mrcore.engine.spec import PartWrite, TaskResult
-from mrcore.errors import JobCancelledError, MrcoreError
+from mrcore.errors import MrcoreError
 from mrcore.executors.job_events import AttemptBegan, AttemptEnded, Consumed, StageBegan, numbers_of
 from mrcore.kernels.counting import sorted_pairs
 from mrcore.kernels.counting.shared_table import SharedTable, TableUnfit
@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from mrcore.stages.text.driver import TextTasks
     from mrcore.stages.text.thread_reduce import Chunk
 
+WORKER_NAME = "threads"  # in the job's history
 HISTORY_POLL_S = 0.2
 TEXT_BYTES_PER_ID = 256  # for the first size of the table
 FIRST_IDS_MAX = 1 << 16
@@ -85,23 +86,24 @@ class ThreadedStage:
         attempt = self._begin("map", 0)
         try:
             mapped, reduce = self._count_and_group()
-        except JobCancelledError:
-            raise
         except (TableUnfit, MrcoreError, MemoryError, OSError, RuntimeError) as error:
+            if not (self._team.has_failed or isinstance(error, TableUnfit | MemoryError)):
+                raise  # a cancellation, or the error of a signal handler, such as the TimeoutError of an alarm
             self._control.check()  # the error may be the one with which the job was stopped
             self._control.say(Consumed(-self._reported_bytes))
-            self._control.say(AttemptEnded(attempt, "", "discarded", f"the workers take over: {error}"))
+            self._control.say(AttemptEnded(attempt, WORKER_NAME, "discarded", f"the workers take over: {error}"))
+            self._control.say(StageBegan("map", self._step_name, 0, 0))  # this task no longer counts in the progress
             steps.sizing = steps.sizing._replace(threads=0, no_threads=str(error))
             _clear_frames(error)  # frees the table before the workers start
             return None
-        self._control.say(AttemptEnded(attempt, "", "committed", numbers=numbers_of(mapped)))
+        self._control.say(AttemptEnded(attempt, WORKER_NAME, "committed", numbers=numbers_of(mapped)))
         self._tasks.count_maps([mapped])
         steps.clock.lap("map")
         steps.execution.check_inputs()
 
         attempt = self._begin("reduce", 1)
         reduced, parts = self._write(reduce)
-        self._control.say(AttemptEnded(attempt, "", "committed", numbers=numbers_of(reduced)))
+        self._control.say(AttemptEnded(attempt, WORKER_NAME, "committed", numbers=numbers_of(reduced)))
         steps.counters.add_reduces([reduced], native=True)
         steps.execution.written_bytes += reduced.bytes_out
         return self._tasks.joiner.finish(parts) or 1
@@ -119,7 +121,7 @@ class ThreadedStage:
     def _begin(self, phase: str, half: int) -> AttemptId:
         attempt = AttemptId(self._step_name, half, 0, 0)
         self._control.say(StageBegan(phase, self._step_name, half, 1))
-        self._control.say(AttemptBegan(attempt, ""))
+        self._control.say(AttemptBegan(attempt, WORKER_NAME))
         return attempt
 
     def _count_and_group(self) -> tuple[TaskResult, TableReduce]:

@@ -344,11 +344,12 @@ def test_the_sizing_report_describes_each_phase(source):
         "shuffle    5 partitions by key hash: sorted runs on disk",
         "reduce     5 tasks: merge, add, count >= 2",
         "workers    2",
-        *lines[5:],
+        "threads    none: an option concerns tasks",
+        *lines[6:],
     ]
-    assert lines[5].startswith("memory     at most 1GiB, 512MiB per task; the minimum is ")
-    assert lines[6].startswith("tmp        at most ")
-    assert lines[6].endswith(" of intermediate files plus those for streams, no limit")
+    assert lines[6].startswith("memory     at most 1GiB, 512MiB per task; the minimum is ")
+    assert lines[7].startswith("tmp        at most ")
+    assert lines[7].endswith(" of intermediate files plus those for streams, no limit")
 
 
 def test_the_sizing_report_names_cluster_workers(source):

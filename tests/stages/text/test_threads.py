@@ -170,7 +170,7 @@ def test_datasets_count_in_threads_unless_the_program_passes_an_executor(tmp_pat
         ("wordcount --memory 100MiB", "none: the memory budget is too small"),
         ("wordcount --output-compression gzip", "none: the result is compressed"),
         ("wordcount --output-compression gzip --single", "none: the result is compressed"),
-        ("wordcount --to parquet", "none: the job does more than count"),
+        ("wordcount --to parquet", "none: the job converts its result, or has further steps"),
         ("wordcount -R 65", "none: there are more than 64 parts"),
         ("ngrams -n 3", "none: threads count only"),
     ],
@@ -291,6 +291,32 @@ def test_ctrl_c_stops_the_threads_and_leaves_nothing(tmp_path, monkeypatch, book
     assert not [thread for thread in threading.enumerate() if thread.name == "mrcore-counter"]
 
 
+@pytest.mark.parametrize("kind", [TimeoutError, RuntimeError])
+def test_an_error_of_a_signal_handler_reaches_the_program(monkeypatch, book, kind):
+    def handler(number, frame):
+        raise kind("the program's own")
+
+    after_first_window(monkeypatch, lambda: signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1))
+    previous = signal.signal(signal.SIGUSR1, handler)
+    try:
+        with pytest.raises(kind, match="the program's own"):
+            mr.read_text(book).words().count().size(workers=1)
+    finally:
+        signal.signal(signal.SIGUSR1, previous)
+
+
+def test_the_workers_count_if_the_system_refuses_threads(monkeypatch, book, finished):
+    start = threading.Thread.start
+
+    def refuse(thread):
+        if thread.name == "mrcore-counter":
+            raise RuntimeError("can't start new thread")
+        start(thread)
+
+    monkeypatch.setattr(threading.Thread, "start", refuse)
+    assert (mr.read_text(book).words().count().size(workers=2), finished) == (704, [False])
+
+
 def test_a_full_disk_fails_the_job_and_leaves_nothing(tmp_path, monkeypatch, book):
     def refuse(descriptor, data):
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
@@ -326,4 +352,13 @@ def test_the_history_has_a_map_task_and_a_reduce_task(tmp_path, capfd, book):
     assert json.loads(capfd.readouterr().out)["threads"] == 2
     assert main(["jobs", "show", "last"]) == 0
     shown = capfd.readouterr().out
-    assert all(word in shown for word in ("succeeded", "map", "reduce"))
+    assert all(word in shown for word in ("succeeded", "map", "reduce", "  threads  "))
+
+
+def test_the_history_of_a_job_that_was_handed_over_is_complete(tmp_path, capfd, monkeypatch, book):
+    monkeypatch.setattr(threads, "table_bytes", lambda text, sizing: 1 << 16)
+    assert main(["wordcount", str(book), "-j", "2", "-o", str(tmp_path / "out")]) == 0
+    assert main(["jobs", "show", "last"]) == 0
+    shown = capfd.readouterr().out
+    assert "map 100 %, reduce 100 %" in shown
+    assert "the workers take over" in shown
