@@ -276,9 +276,7 @@ def options_of(executor: Executor | None, split: int | None = None) -> Options:
         None if local.skipped is None else os.fsencode(path_of(local.skipped, may_be_url=True)),
         _cluster_settings_of(executor),
         attachments=_attachments_of(local),
-        needs_workers=""
-        if executor is None or isinstance(executor, _DefaultLocal)
-        else "the program names an executor",
+        needs_workers="" if isinstance(executor, _DefaultLocal | None) else "the program names an executor",
     )
 
 

@@ -288,8 +288,9 @@ def test_ngrams_that_make_no_sense_are_refused(source):
 
 
 def test_executors_carry_the_budgets(source, tmp_path):
-    assert options_of(mr.Inline("1MiB", b"/t", 7)) == Options(0, None, b"/t", 1 << 20, 7)
-    assert options_of(mr.Local(3, 5, "/t", "2KB"), 9) == Options(3, 9, b"/t", 5, 2000)
+    named = "the program names an executor"
+    assert options_of(mr.Inline("1MiB", b"/t", 7)) == Options(0, None, b"/t", 1 << 20, 7, needs_workers=named)
+    assert options_of(mr.Local(3, 5, "/t", "2KB"), 9) == Options(3, 9, b"/t", 5, 2000, needs_workers=named)
     assert options_of(None) == Options()
     assert (parse_bytes(None), parse_bytes(9), parse_bytes("9K")) == (None, 9, 9216)
     for steps in (mr.read_text(source).words().count(), mr.read_text(source).words().index()):

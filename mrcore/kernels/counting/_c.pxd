@@ -96,7 +96,7 @@ cdef extern from "counting/mr_shared_pairs.h" nogil:
 
 cdef inline void place_slices(uint32_t *counts, size_t slices, size_t stride, size_t buckets,
                               uint32_t *starts) noexcept nogil:
-    """Turns each slice's row of counts into the positions at which it stores its items, and sets the buckets' starts."""
+    """Turns each slice's row of counts into the positions for its items, and sets the starts of the buckets."""
     cdef size_t bucket, row
     cdef uint32_t position = 0
     for bucket in range(buckets):

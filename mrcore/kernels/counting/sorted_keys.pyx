@@ -61,7 +61,7 @@ cdef class KeySort:
         return count
 
     def choose_buckets(self, uint64_t count_min, bint are_ordered):
-        """Samples the splitters. Keys with a lower count are left out. Unless keys ``are_ordered``, there is 1 bucket."""
+        """Samples the splitters if the keys ``are_ordered``. Keys with a lower count are left out."""
         cdef const _c.mr_shared_table *table = self.sort.table
         cdef uint8_t[16] scratch
         cdef const uint8_t *text
@@ -104,12 +104,13 @@ cdef class KeySort:
         """Finds the bucket of each key."""
         cdef size_t first = self.first_id(number), stop = self.first_id(number + 1)
         cdef uint32_t *counts = <uint32_t *>(<Pages?>self.counts).address + number * self.stride
+        cdef uint64_t *sizes = <uint64_t *>self.sizes.address + number * self.stride
         with nogil:
-            _c.mr_shared_classify(&self.sort, first, stop, counts, <uint64_t *>self.sizes.address + number * self.stride)
+            _c.mr_shared_classify(&self.sort, first, stop, counts, sizes)
 
     def place(self):
         """Computes where the buckets start."""
-        cdef size_t bucket, entry_bytes = 0, data_bytes = 0
+        cdef size_t bucket, entries = 0, data_bytes = 0
         self.bucket_starts = Pages((self.bucket_count + 1) * sizeof(uint32_t))
         self.starts = <uint32_t *>self.bucket_starts.address
         _c.place_slices(<uint32_t *>(<Pages?>self.counts).address, self.slices, self.stride, self.bucket_count,
@@ -117,8 +118,8 @@ cdef class KeySort:
         self.key_count = self.starts[self.bucket_count]
         for bucket in range(self.bucket_count):
             data_bytes = max(data_bytes, self.data_bytes(bucket))
-            entry_bytes = max(entry_bytes, 2 * sizeof(_c.mr_bucket_entry) * (self.starts[bucket + 1] - self.starts[bucket]))
-        self.sorter_bytes = data_bytes + entry_bytes
+            entries = max(entries, self.starts[bucket + 1] - self.starts[bucket])
+        self.sorter_bytes = data_bytes + 2 * entries * sizeof(_c.mr_bucket_entry)
 
     cdef size_t data_bytes(self, size_t bucket) noexcept:
         """Returns the size of the data of a bucket in a sorter."""

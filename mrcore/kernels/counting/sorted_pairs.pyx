@@ -82,7 +82,8 @@ cdef class PairSort:
         cdef size_t bin, unit_start = 0
         self.bin_starts = Pages((self.pairs.bin_count + 1) * sizeof(uint32_t))
         self.starts = <uint32_t *>self.bin_starts.address
-        _c.place_slices(<uint32_t *>self.counts.address, self.keys.slices, self.stride, self.pairs.bin_count, self.starts)
+        _c.place_slices(<uint32_t *>self.counts.address, self.keys.slices, self.stride, self.pairs.bin_count,
+                        self.starts)
         self.pair_count = self.starts[self.pairs.bin_count]
         self.all_pairs = Pages((self.pair_count + 1) * sizeof(uint32_t))
         self.pairs.pairs = <uint32_t *>self.all_pairs.address

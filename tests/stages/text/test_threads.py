@@ -59,7 +59,7 @@ def random_input(draw, folder):
             continue
         if form.startswith("jsonl"):
             text = "".join(json.dumps({"text": document}) + "\n" for document in documents)
-        data = b"plain text\n" * (form.startswith("txt") and bool(text)) + text.encode()
+        data = (f"plain text\n{text}" if form.startswith("txt") and text else text).encode()
         path.write_bytes(gzip.compress(data, 1) if form.endswith("gz") else data)
     if form.startswith("txt"):
         return [str(folder), *draw.choice([[], [], ["--encoding", "latin-1"], ["--errors", "replace"]])]
@@ -87,7 +87,7 @@ def outcome(capfd, output, *command):
     """Runs a command, and returns what its user sees: the status, the messages, the files and the counters."""
     status = main([*map(str, command), "-o", str(output), "--json"])
     report, messages = capfd.readouterr()
-    paths = sorted(output.iterdir()) if output.is_dir() else [output] * output.exists()
+    paths = sorted(output.iterdir()) if output.is_dir() else list(filter(os.path.exists, [output]))
     files = [path.read_bytes() for path in paths if path.name != "_identity"]  # which has all counters
     counters = json.loads(report)["counters"] if report else {}
     return status, messages.replace(str(output), ""), files, [counters.get(name) for name in RESULT_COUNTERS]
