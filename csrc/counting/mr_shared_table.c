@@ -201,6 +201,20 @@ static void prepare_probes(const mr_shared_table *table, mr_shared_thread *threa
     }
 }
 
+/* Starts to fetch the slots that follow the home slots of the probes that have missed. */
+static void prefetch_next_slots(const mr_shared_slot *slots, const mr_shared_probes *probes, const uint16_t *missed,
+                                size_t count)
+{
+    for (size_t k = 0; k < count; k++)
+        __builtin_prefetch((const void *)((uintptr_t)(slots + probes->home[missed[k]]) + 3 * sizeof *slots));
+}
+
+/* Starts to fetch the thread's byte of a key for record(). In modes without such bytes, this has no effect. */
+static inline void prefetch_byte(const mr_shared_thread *thread, uint64_t id)
+{
+    __builtin_prefetch((const void *)((uintptr_t)thread->bytes + id), 1);
+}
+
 /* Finds the ids of the listed inline tokens. The first loop tries only the home slots, and has no branch to mispredict.
  */
 static mr_status find_inline(mr_shared_table *table, mr_shared_thread *thread)
@@ -216,6 +230,7 @@ static mr_status find_inline(mr_shared_table *table, mr_shared_thread *thread)
         thread->missed[missed] = (uint16_t)j;
         missed += (((head ^ probes->head[j]) | ((uint32_t)meta ^ probes->low[j])) != 0) | ((int64_t)meta <= 0);
     }
+    prefetch_next_slots(slots, probes, thread->missed, missed);
     for (size_t k = 0; k < missed; k++) {
         const size_t j = thread->missed[k];
         uint64_t meta;
@@ -224,9 +239,12 @@ static mr_status find_inline(mr_shared_table *table, mr_shared_thread *thread)
             return status;
         thread->ids[probes->token[j]] = mr_shared_id(meta);
     }
-    for (size_t j = 0, count = probes->count; j < count; j++)
+    for (size_t j = 0, count = probes->count; j < count; j++) {
+        const uint64_t id = thread->ids[probes->token[j]];
+        prefetch_byte(thread, id);
         *recent_slot(thread, probes->head[j], probes->low[j]) =
-            (mr_shared_slot){probes->head[j], (uint64_t)thread->ids[probes->token[j]] << 32 | probes->low[j]};
+            (mr_shared_slot){probes->head[j], id << 32 | probes->low[j]};
+    }
     return MR_OK;
 }
 
@@ -248,6 +266,7 @@ static mr_status find_hashed(mr_shared_table *table, mr_shared_thread *thread)
         thread->missed[missed] = (uint16_t)j;
         missed += !is_hit;
     }
+    prefetch_next_slots(slots, probes, thread->missed, missed);
     for (size_t k = 0; k < missed; k++) {
         const size_t j = thread->missed[k], i = probes->token[j], len = (size_t)(block->end[i] - block->start[i]);
         uint64_t meta;
@@ -268,6 +287,7 @@ static mr_status compare_hashed(const mr_shared_table *table, const mr_shared_th
     int are_equal = 1;
     for (size_t j = 0; j < thread->hashed.count; j++) {
         const size_t i = thread->hashed.token[j], len = (size_t)(block->end[i] - block->start[i]);
+        prefetch_byte(thread, thread->ids[i]);
         are_equal &= is_stored(mr_shared_stored(table, thread->hashed.low[j]), thread->text + block->start[i], len);
     }
     return are_equal ? MR_OK : MR_OVERFLOW;
