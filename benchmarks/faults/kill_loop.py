@@ -89,7 +89,7 @@ class Loop:
         (folder / "tmp").mkdir()
         self.names = {*os.listdir(folder), "out", "state"}
         places = {"XDG_STATE_HOME": os.fspath(folder / "state"), "TMPDIR": os.fspath(folder / "tmp")}
-        self.env = {**os.environ, "PAUSE_S": str(pause_s), **places}
+        self.env = {**os.environ, "PAUSE_S": str(pause_s), "MRCORE_THREADS": "0", **places}  # it kills workers
         began = time.monotonic()
         self.sound = self.run(kills=False)
         self.seconds = time.monotonic() - began
