@@ -33,8 +33,9 @@ try:
     result = job(*arguments)
 except Exception as error:
     sys.exit(f"mrcore: {type(error).__name__}: {error}")
+used = {"threads": result.plan.threads, "tmp": {"peak": result.used["tmp_peak"]}}
 with open(report, "w") as file:
-    json.dump({"counters": result.counters, "seconds": result.seconds, "tmp": {"peak": result.used["tmp_peak"]}}, file)
+    json.dump({"counters": result.counters, "seconds": result.seconds, **used}, file)
 """
 
 

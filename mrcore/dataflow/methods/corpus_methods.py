@@ -6,7 +6,7 @@ import functools
 from typing import Any, cast
 
 from mrcore.dataflow.arguments import Path, explains_methods, paths_of
-from mrcore.dataflow.executors import Executor, Local, options_of, with_limits
+from mrcore.dataflow.executors import Executor, options_of, with_limits
 from mrcore.dataflow.sink import writer_factory_for
 from mrcore.errors import UsageError
 from mrcore.plan import nodes
@@ -720,4 +720,4 @@ def _reference(against: Any, field: object) -> nodes.Node:
 def _write(dataset: Any, output: str, workers: int, memory: int | None) -> Any:
     """Runs one timed job for ``bench()``: writes the dataset to ``output`` with the given resources."""
     write = dataset.write_like if isinstance(dataset.plan, nodes.Curate) else dataset.run
-    return write(output, executor=Local(workers=workers, memory=memory))
+    return write(output, executor=with_limits(None, workers, memory))

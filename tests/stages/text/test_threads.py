@@ -362,3 +362,10 @@ def test_the_history_of_a_job_that_was_handed_over_is_complete(tmp_path, capfd, 
     shown = capfd.readouterr().out
     assert "map 100 %, reduce 100 %" in shown
     assert "the workers take over" in shown
+
+
+def test_bench_times_the_threads_that_a_program_would_use(tmp_path):
+    path = tmp_path / "large.txt"
+    path.write_bytes(b"to be or not to\n" * (33 << 16))
+    report = mr.read_text(path).words().count().bench(tmp_path / "report", workers=[2], repeat=1)
+    assert [run["ran_in"] for result in report["results"] for run in result["runs"]] == ["threads"]
