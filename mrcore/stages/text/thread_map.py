@@ -37,9 +37,9 @@ WINDOW_BYTES = config.MIB  # a thread that grows the table waits for the others 
 FIRST_SHARE = 1 / 64
 LAST_SHARE = 1 / 12
 VOCABULARY_EXPONENT = 0.75  # the number of keys grows about as this power of the text's size (Heaps' law)
-# A short key that occurs only once, such as an identifier in a log, costs the table about three times as much as it
-# costs the workers. Enough of them outweigh the time that the workers need to start. Long keys cost the workers as
-# much, because they copy them through files.
+# A short key that occurs only once, such as an identifier in a log, costs the table more than it costs the workers.
+# Enough of them outweigh the time that the workers need to start. Long keys cost the workers as much,
+# because they copy them through files.
 SINGLETONS_MAX = 2_000_000
 SHORT_KEY_BYTES = 64
 # The highest share of such keys, after a thread has seen this many tokens. Natural text has a share of 0.5 to 0.8.
