@@ -5,14 +5,12 @@
 
 #include "mapper/mr_mapper.h"
 
+#include "mapper/mr_mapper_classes.h"
+#include "mapper/mr_mapper_csv.h"
+#include "mapper/mr_mapper_json.h"
 #include "mapper/mr_mapper_numbers.h"
 #include "mapper/mr_mapper_pairs.h"
 #include "mapper/mr_mapper_sequences.h"
-
-/* The work budget per input byte, and the cost of a loop iteration. The budget keeps runs short, because signals are
- * not handled during a run. It still allows a loop over all pairs of a few hundred words. */
-#define WORK_PER_BYTE 1024
-#define WORK_PER_ITERATION 16
 
 #define NAME_OF(name, target) #name,
 const char *const mr_mapper_operation_names[] = {MR_MAPPER_OPERATIONS(NAME_OF)};
@@ -65,7 +63,10 @@ ALWAYS_INLINE value charge_scan(mr_mapper *machine, value operand)
 #define B (*REGISTER(b))
 #define C (*REGISTER(c))
 
-/* Threaded code: each instruction ends with its own jump to the next, which saves the loop around a switch. */
+/* Threaded code: each instruction ends with its own jump to the next, which saves the loop around a switch.
+ *
+ * No two operations that use the same vector constant may be inlined here. GCC would load that constant in one block
+ * before every instruction, and all jumps would then go through that block. */
 #define LABEL_OF(name, target) &&name,
 #define GO_TO(next) goto *labels[(instruction = (next))->operation]
 #define JUMP_IF(condition)                 \
@@ -112,8 +113,18 @@ AS_TUPLE:
     TRY(A.type == MR_MAPPER_TUPLE && set_value(RESULT, load(&A)));
 UNPACK:
     TRY(unpack(RESULT, A, B.integer, C.integer));
+MARK:
+    TRY(set_int(RESULT, stack_size(machine)));
+PUSH:
+    TRY(push(machine, load(&A)));
+COLLECT:
+    TRY(collect(machine, RESULT, A.integer));
+RANGE:
+    TRY(range(machine, RESULT, &A, &B, &C));
+GET:
+    TRY(get_member(machine, RESULT, A, B, &C));
 ITEM:
-    TRY(item(machine, RESULT, A, B));
+    TRY(item(machine, RESULT, A, B) || get_member(machine, RESULT, A, B, NULL));
 SLICE:
     TRY(slice(machine, RESULT, A, &B, &C));
 LENGTH:
@@ -132,6 +143,28 @@ STARTS_WITH:
     TRY(has_affix(machine, RESULT, A, B, LEFT));
 ENDS_WITH:
     TRY(has_affix(machine, RESULT, A, B, RIGHT));
+JOIN:
+    TRY(join(machine, RESULT, A, charge_scan(machine, B)));
+REPLACE:
+    TRY(replace(machine, RESULT, charge_scan(machine, A), &B, &C));
+COUNT:
+    TRY(count_parts(machine, RESULT, charge_scan(machine, A), B));
+FIND:
+    TRY(find(machine, RESULT, charge_scan(machine, A), B));
+DECODE:
+    TRY(decode(machine, RESULT, charge_scan(machine, A)));
+FIND_RUNS:
+    TRY(find_runs(machine, RESULT, charge_scan(machine, A), &B, is_true(C)));
+SPLIT_CLASS:
+    TRY(split_at_class(machine, RESULT, charge_scan(machine, A), &B, C.integer));
+IS_OF_CLASS:
+    TRY(is_of_class(RESULT, charge_scan(machine, A), &B, is_true(C)));
+PARSE_JSON:
+    TRY(parse_json(machine, RESULT, charge_scan(machine, A)));
+PARSE_CSV:
+    TRY(parse_csv(machine, RESULT, charge_scan(machine, A), &B, &C));
+TO_STR:
+    TRY(to_str(machine, RESULT, A));
 TO_INT:
     TRY(to_int(RESULT, A));
 TO_FLOAT:
@@ -155,7 +188,8 @@ EQUAL:
 LESS:
     TRY(less(RESULT, charge_scan(machine, A), B));
 IN:
-    TRY(is_member(RESULT, charge_scan(machine, A), B) || is_substring(machine, RESULT, A, B));
+    TRY(is_member(RESULT, charge_scan(machine, A), B) || is_substring(machine, RESULT, A, B) ||
+        is_item(machine, RESULT, A, B) || has_member(machine, RESULT, A, B));
 NOT:
     TRY(set_bool(RESULT, !is_true(A)));
 }
@@ -174,6 +208,7 @@ mr_mapper_stop mr_mapper_run(mr_mapper *machine, const uint8_t *input, mr_mapper
         mr_mapper_record *record = records + *next;
         mr_mapper_pair *first_pair = machine->next_pair;
         machine->next_item = machine->items;
+        machine->stack = machine->items_end;
         machine->work_left = ((int64_t)record->size + 1) * WORK_PER_BYTE;
         machine->measured.size = 0;
         machine->registers[0] =

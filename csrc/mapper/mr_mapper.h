@@ -17,11 +17,13 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "text/mr_runs.h"
+
 #define MR_MAPPER_PADDING 80            /* readable bytes before and after all text; in `text`, also writable */
 #define MR_MAPPER_REGISTERS_MAX 4096    /* so that their byte offsets fit in a 16-bit operand */
 #define MR_MAPPER_BATCH 256             /* a run pauses at this many pairs, so that they stay in the L1 cache */
 #define MR_MAPPER_CACHED_POINTS 0x20000 /* the two planes of Unicode that have cased letters and emoji */
-#define MR_MAPPER_UNUSUAL_CASE 1        /* returned instead of a lower-case letter: fall back to CPython */
+#define MR_MAPPER_UNUSUAL_CASE 1        /* returned instead of a lower-case letter: `lower_text` is needed */
 
 /* Each operation, and the kind of its `target` operand. The other operands are the registers a, b and c. */
 #define MR_MAPPER_OPERATIONS(X)                                                                                    \
@@ -37,6 +39,11 @@
     X(PACK, REGISTER)        /* the tuple of the registers from a to b */                                          \
     X(AS_TUPLE, REGISTER)    /* a, which must be a tuple */                                                        \
     X(UNPACK, REGISTER)      /* list(a) of a list or tuple, which must have at least b and at most c items */      \
+    X(MARK, REGISTER)        /* the size of the stack, on which a list is built */                                 \
+    X(PUSH, REGISTER)        /* puts a on the stack */                                                             \
+    X(COLLECT, REGISTER)     /* pops the list of all that was pushed since the MARK that gave a */                 \
+    X(RANGE, REGISTER)       /* list(range(a, b, c)) */                                                            \
+    X(GET, REGISTER)         /* a.get(b, c) of a JSON object */                                                    \
     X(ITEM, REGISTER)        /* a[b] */                                                                            \
     X(SLICE, REGISTER)       /* a[b:c] */                                                                          \
     X(LENGTH, REGISTER)      /* len(a) */                                                                          \
@@ -47,6 +54,17 @@
     X(LOWER, REGISTER)       /* a.lower() */                                                                       \
     X(STARTS_WITH, REGISTER) /* a.startswith(b) */                                                                 \
     X(ENDS_WITH, REGISTER)   /* a.endswith(b) */                                                                   \
+    X(JOIN, REGISTER)        /* a.join(b) */                                                                       \
+    X(REPLACE, REGISTER)     /* a.replace(b, c) */                                                                 \
+    X(COUNT, REGISTER)       /* a.count(b) of text */                                                              \
+    X(FIND, REGISTER)        /* a.find(b) */                                                                       \
+    X(DECODE, REGISTER)      /* a.decode() */                                                                      \
+    X(FIND_RUNS, REGISTER)   /* b.findall(a); c is whether the pattern b can match LF */                           \
+    X(SPLIT_CLASS, REGISTER) /* b.split(a); c has the MR_MAPPER_CLASS_ flags of the pattern b */                   \
+    X(IS_OF_CLASS, REGISTER) /* a.isalpha() or the like, with the class b; c is whether bytes have it */           \
+    X(PARSE_JSON, REGISTER)  /* json.loads(a) */                                                                   \
+    X(PARSE_CSV, REGISTER)   /* next(csv.reader([a], delimiter=b)); c is csv.field_size_limit() */                 \
+    X(TO_STR, REGISTER)      /* str(a) */                                                                          \
     X(TO_INT, REGISTER)      /* int(a) */                                                                          \
     X(TO_FLOAT, REGISTER)    /* float(a) */                                                                        \
     X(ADD, REGISTER)         /* a + b */                                                                           \
@@ -58,7 +76,7 @@
     X(POWER, REGISTER)       /* a ** b */                                                                          \
     X(EQUAL, REGISTER)       /* a == b */                                                                          \
     X(LESS, REGISTER)        /* a < b. The machine has no NaN, so NOT and these two give the other comparisons. */ \
-    X(IN, REGISTER)          /* a in b, which is a set or text */                                                  \
+    X(IN, REGISTER)          /* a in b */                                                                          \
     X(NOT, REGISTER)         /* not a */
 
 #define MR_MAPPER_ENUMERATE(name, target) MR_MAPPER_##name,
@@ -82,7 +100,10 @@ enum {
     MR_MAPPER_BYTES = 32,
     MR_MAPPER_LIST = 64,
     MR_MAPPER_TUPLE = 128,
-    MR_MAPPER_SET = 256, /* a constant hash table of `size` slots, a power of two; at least one is empty */
+    MR_MAPPER_SET = 256,      /* a constant hash table of `size` slots: 0, or a power of two with an empty slot */
+    MR_MAPPER_OBJECT = 512,   /* a JSON object of `size` members; its items are a key, a value, a key and so on */
+    MR_MAPPER_OPAQUE = 1024,  /* a valid value in a JSON object that only CPython can hold, such as NaN */
+    MR_MAPPER_PATTERN = 2048, /* a constant class of characters */
 
     MR_MAPPER_INTEGRAL = MR_MAPPER_BOOL | MR_MAPPER_INT,
     MR_MAPPER_NUMBER = MR_MAPPER_INTEGRAL | MR_MAPPER_FLOAT,
@@ -91,12 +112,15 @@ enum {
     MR_MAPPER_SEQUENCE = MR_MAPPER_LIST | MR_MAPPER_TUPLE
 };
 
+enum { MR_MAPPER_CLASS_HAS_NEWLINE = 1, MR_MAPPER_CLASS_IS_REPEATED = 2 };
+
 typedef struct mr_mapper_value {
     union {
         int64_t integer;
         double real;
         const uint8_t *text;
         const struct mr_mapper_value *items;
+        const mr_runs_rule *rule;
     };
     uint32_t size; /* number of bytes or items; 0 for other types */
     uint32_t type;
@@ -124,6 +148,9 @@ typedef struct {
  * Otherwise returns MR_MAPPER_UNUSUAL_CASE. */
 typedef uint32_t (*mr_mapper_lower_fn)(uint32_t point);
 
+/* Writes the lower case of any str to `out`. Returns its size, or -1 if that exceeds `room` or the text is invalid. */
+typedef ptrdiff_t (*mr_mapper_lower_text_fn)(const uint8_t *text, size_t size, uint8_t *out, size_t room);
+
 typedef struct {
     const mr_mapper_instruction *code;
     /* Register 0 receives the record; the others are initialized with the program's constants. */
@@ -131,13 +158,17 @@ typedef struct {
     uint32_t record_type; /* bytes, or str if the caller sets is_declined on invalid UTF-8 */
 
     /* The types that the shuffle accepts. */
-    const char *key_type; /* the type letters of a KeyCodec; empty until the task's first key */
-    uint32_t value_types; /* accepted value types; 0 replaces every value with the int 1 */
+    const char *key_type;   /* the type letters of a KeyCodec; empty until the task's first key */
+    uint32_t value_types;   /* accepted value types; 0 replaces every value with the int 1 */
+    uint32_t is_descending; /* whether the keys have a descending order, in which None cannot be the whole key */
 
     /* Unicode properties, taken from the running Python. */
     mr_mapper_value spaces; /* the bitmap of white space in a str: bit p % 8 of byte p / 8 for the code point p */
     mr_mapper_lower_fn lower;
+    mr_mapper_lower_text_fn lower_text;
     uint32_t *lower_cache; /* MR_MAPPER_CACHED_POINTS results of `lower`; 0 if not cached yet */
+
+    const mr_dispatch *cpu_path; /* for the kernels of UTF-8, JSON strings and runs */
 
     /* Caller-allocated buffers: start, end and next free position. A record that overflows a buffer falls back. */
     uint8_t *text, *text_end, *next_text;
@@ -145,6 +176,7 @@ typedef struct {
     mr_mapper_pair *pairs, *pairs_end, *next_pair;
 
     /* State of the current record. */
+    mr_mapper_value *stack;   /* the last value pushed; it grows down from `items_end` towards `next_item` */
     int64_t work_left;        /* remaining work budget, in bytes that instructions may scan */
     mr_mapper_value measured; /* the last long str whose characters were counted */
     uint32_t measured_length; /* its cached character count */

@@ -1,5 +1,5 @@
-/* int(), float() and arithmetic in the mapper machine. Operations that overflow int64, or would raise in Python, fall
- * back to CPython. */
+/* int(), float(), str() and arithmetic in the mapper machine. Operations that overflow int64, or would raise in
+ * Python, fall back to CPython. */
 #ifndef MR_MAPPER_NUMBERS_H
 #define MR_MAPPER_NUMBERS_H
 
@@ -36,7 +36,7 @@ ALWAYS_INLINE int to_int(value *result, value operand)
 }
 
 /* Computes float(operand). Returns 0 to fall back to CPython. */
-ALWAYS_INLINE int to_float(value *result, value operand)
+NEVER_INLINE int to_float(value *result, value operand)
 {
     double real;
     if (!(operand.type & MR_MAPPER_TEXT))
@@ -44,6 +44,25 @@ ALWAYS_INLINE int to_float(value *result, value operand)
     if (MR_FLOAT64_READ(operand.text, operand.size, &real))
         return set_float(result, real);
     return parse_number(result, operand, 1);
+}
+
+/* Computes str(operand) for a str, a number or None. Returns 0 to fall back to CPython. */
+NEVER_INLINE int to_str(mr_mapper *machine, value *result, value operand)
+{
+    if (operand.type == MR_MAPPER_STR)
+        return set_value(result, operand);
+    uint8_t *out = allocate_text(machine, MR_FLOAT64_CHARS);
+    if (!out || !(operand.type & (MR_MAPPER_NUMBER | MR_MAPPER_NONE)))
+        return 0;
+    if (operand.type == MR_MAPPER_INT) {
+        machine->next_text = out + mr_int64_format(operand.integer, out);
+    } else if (operand.type == MR_MAPPER_FLOAT) {
+        machine->next_text = out + mr_float64_format(operand.real, out);
+    } else {
+        const char *name = operand.type == MR_MAPPER_NONE ? "None" : operand.integer ? "True" : "False";
+        machine->next_text = (uint8_t *)memcpy(out, name, strlen(name)) + strlen(name);
+    }
+    return set_text(machine, result, out, MR_MAPPER_STR);
 }
 
 /* Computes base ** exponent by repeated squaring, for exponent >= 0. Returns 0 on overflow. */

@@ -11,6 +11,8 @@
 
 #define DEPTH_MAX 8         /* maximum nesting of tuples */
 #define HEADER_BYTES_MAX 11 /* a tag byte and a LEB128 number */
+#define NONE_HIGH_BYTES 32
+#define NONE_SIGNATURE 0xFE9C4ED173B82AE5ull
 
 enum { TAG_NONE, TAG_FALSE, TAG_TRUE, TAG_INT, TAG_FLOAT, TAG_STR, TAG_BYTES, TAG_TUPLE };
 
@@ -41,40 +43,67 @@ ALWAYS_INLINE int may_imitate_none(value text)
     return text.text[0] == 0xFF && text.size;
 }
 
-/* Consumes the next letter of the key's type signature, such as "(si)" for a tuple of str and int, and returns whether
- * it is `letter`. Any letter matches if the key type is not known yet. */
-ALWAYS_INLINE int expect_letter(const mr_mapper *machine, const char **letters, char letter)
+/* A position in the key that is being encoded. */
+typedef struct {
+    const char *letters; /* the rest of the key's type signature, such as "(si)" for a tuple of str and int */
+    uint32_t begun;      /* number of values and tuples that have started */
+} key_cursor;
+
+/* Consumes the next letter of the key's type signature, and returns whether it is `letter`. Any letter matches if the
+ * key type is not known yet. */
+ALWAYS_INLINE int expect_letter(const mr_mapper *machine, key_cursor *cursor, char letter)
 {
-    return !machine->key_type[0] || *(*letters)++ == letter;
+    return !machine->key_type[0] || *cursor->letters++ == letter;
 }
 
-/* Appends the order-preserving encoding of a key or tuple element to the text buffer, checking it against the key type
- * in *letters. Returns 0 to fall back to CPython. */
-static int put_key(mr_mapper *machine, value key, const char **letters, int depth)
+/* Appends the encoding of None, which may stand in place of any type. Returns 0 to fall back to CPython. */
+NEVER_INLINE int put_none_key(mr_mapper *machine, key_cursor *cursor)
+{
+    for (int depth = 0; machine->key_type[0];) {
+        const char letter = *cursor->letters++;
+        depth += (letter == '(') - (letter == ')');
+        if (!letter || letter == '|' || depth < 0)
+            return 0;
+        if (!depth)
+            break;
+    }
+    uint8_t *high_bytes = allocate_text(machine, NONE_HIGH_BYTES);
+    if (!high_bytes)
+        return 0;
+    memset(high_bytes, 0xFF, NONE_HIGH_BYTES);
+    return put_big_endian(machine, NONE_SIGNATURE, 8) && put_big_endian(machine, ~(cursor->begun - 1), 4);
+}
+
+/* Appends the order-preserving encoding of a key or tuple element to the text buffer, checking it against the key type.
+ * Returns 0 to fall back to CPython. */
+static int put_key(mr_mapper *machine, value key, key_cursor *cursor, int depth)
 {
     const uint64_t sign = (uint64_t)1 << 63;
+    cursor->begun++;
     if (key.type & MR_MAPPER_TEXT) {
         uint8_t *out = allocate_text(machine, key.size);
-        return out && expect_letter(machine, letters, key.type == MR_MAPPER_STR ? 's' : 'b') &&
-               !may_imitate_none(key) && copy_text(out, key) && put_big_endian(machine, 0, 2);
+        return out && expect_letter(machine, cursor, key.type == MR_MAPPER_STR ? 's' : 'b') && !may_imitate_none(key) &&
+               copy_text(out, key) && put_big_endian(machine, 0, 2);
     }
     switch (key.type) {
+    case MR_MAPPER_NONE:
+        return (depth || !machine->is_descending) && put_none_key(machine, cursor);
     case MR_MAPPER_BOOL:
-        return expect_letter(machine, letters, '?') && put_big_endian(machine, (uint64_t)key.integer, 1);
+        return expect_letter(machine, cursor, '?') && put_big_endian(machine, (uint64_t)key.integer, 1);
     case MR_MAPPER_INT: /* the encoding of INT64_MAX starts like that of None */
-        return expect_letter(machine, letters, 'i') && key.integer != INT64_MAX &&
+        return expect_letter(machine, cursor, 'i') && key.integer != INT64_MAX &&
                put_big_endian(machine, (uint64_t)key.integer ^ sign, 8);
     case MR_MAPPER_FLOAT:
         key.real += 0.0; /* normalizes -0.0 to 0.0 */
-        return expect_letter(machine, letters, 'f') &&
+        return expect_letter(machine, cursor, 'f') &&
                put_big_endian(machine, (uint64_t)key.integer ^ (key.integer < 0 ? UINT64_MAX : sign), 8);
     case MR_MAPPER_TUPLE:
-        if (depth == DEPTH_MAX || !key.size || !expect_letter(machine, letters, '('))
+        if (depth == DEPTH_MAX || !key.size || !expect_letter(machine, cursor, '('))
             return 0;
         for (size_t index = 0; index < key.size; index++)
-            if (!put_key(machine, load(key.items + index), letters, depth + 1))
+            if (!put_key(machine, load(key.items + index), cursor, depth + 1))
                 return 0;
-        return expect_letter(machine, letters, ')');
+        return expect_letter(machine, cursor, ')');
     default:
         return 0;
     }
@@ -139,9 +168,9 @@ ALWAYS_INLINE int set_pair_key(mr_mapper *machine, mr_mapper_pair *pair, value k
         pair->key_size = key.size;
         return !may_imitate_none(key);
     }
-    const char *letters = machine->key_type;
+    key_cursor cursor = {.letters = machine->key_type};
     pair->key = machine->next_text;
-    const int is_encoded = put_key(machine, key, &letters, 0);
+    const int is_encoded = put_key(machine, key, &cursor, 0);
     pair->key_size = (uint32_t)(machine->next_text - pair->key);
     return is_encoded;
 }

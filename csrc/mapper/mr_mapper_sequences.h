@@ -1,4 +1,5 @@
-/* len(), indexing and slicing in the mapper machine. For a str, they count characters, not bytes. */
+/* Sequences in the mapper machine: len(), indexing, slicing, and building tuples and lists. For a str, they count
+ * characters, not bytes. */
 #ifndef MR_MAPPER_SEQUENCES_H
 #define MR_MAPPER_SEQUENCES_H
 
@@ -11,7 +12,7 @@
 #define FREE_CHARACTERS 32 /* not charged: skipping this many takes about as long as one CPython instruction */
 
 /* Returns the number of code points in UTF-8 text: its size minus its continuation bytes. */
-ALWAYS_INLINE uint32_t count_characters(value text)
+NEVER_INLINE uint32_t count_characters(value text)
 {
     uint32_t count = text.size;
     for (size_t offset = 0; offset < text.size; offset += VECTOR) {
@@ -109,12 +110,22 @@ NEVER_INLINE int slice(mr_mapper *machine, value *result, value sequence, const 
     return set_value(result, part_of(machine, sequence, count, start, stop < start ? start : stop));
 }
 
+/* Computes text.find(part). Returns 0 to fall back to CPython. */
+NEVER_INLINE int find(mr_mapper *machine, value *result, value text, value part)
+{
+    if (!are_text(text, part) || !part.size)
+        return 0;
+    const size_t offset = find_part(machine, text, 0, part);
+    const int64_t position = offset == text.size ? -1 : length_of(machine, text_between(text, 0, offset));
+    return machine->work_left >= 0 && set_int(result, position);
+}
+
 /* Builds a tuple from the registers `first` to `last`, inclusive. Returns 0 to fall back to CPython. */
 ALWAYS_INLINE int pack(mr_mapper *machine, value *result, const value *first, const value *last)
 {
     value *items = machine->next_item;
     const ptrdiff_t count = last + 1 - first;
-    if (count < 0 || count > machine->items_end - items)
+    if (count < 0 || count > machine->stack - items)
         return 0;
     for (ptrdiff_t index = 0; index < count; index++)
         items[index] = load(first + index);
@@ -129,6 +140,67 @@ ALWAYS_INLINE int unpack(value *result, value sequence, int64_t count_min, int64
         return 0;
     sequence.type = MR_MAPPER_LIST;
     return set_value(result, sequence);
+}
+
+/* Computes `scalar in sequence` for a list or a tuple. Returns 0 to fall back to CPython. */
+NEVER_INLINE int is_item(mr_mapper *machine, value *result, value scalar, value sequence)
+{
+    if (!(sequence.type & MR_MAPPER_SEQUENCE))
+        return 0;
+    value is_equal = {0};
+    for (size_t index = 0; index < sequence.size && !is_equal.integer; index++) {
+        machine->work_left -= WORK_PER_ITERATION + (int64_t)scalar.size;
+        if (machine->work_left < 0 || !equal(&is_equal, scalar, sequence.items[index]))
+            return 0;
+    }
+    return set_bool(result, (int)is_equal.integer);
+}
+
+/* ---- building lists ----
+ *
+ * The items of a list must be adjacent, but computing one may allocate other items. They therefore wait on a stack. */
+
+ALWAYS_INLINE int64_t stack_size(const mr_mapper *machine)
+{
+    return machine->items_end - machine->stack;
+}
+
+/* Returns 0 if the item buffer is full. */
+ALWAYS_INLINE int push(mr_mapper *machine, value element)
+{
+    return machine->stack > machine->next_item && set_value(--machine->stack, element);
+}
+
+/* Pops all but `kept_count` values, as a list in the order of their pushes. Returns 0 to fall back to CPython. */
+ALWAYS_INLINE int collect(mr_mapper *machine, value *result, int64_t kept_count)
+{
+    value *items = machine->next_item;
+    const value *top = machine->stack;
+    if (kept_count < 0 || kept_count > stack_size(machine))
+        return 0;
+    const int64_t count = stack_size(machine) - kept_count;
+    if (count > top - items)
+        return 0;
+    for (int64_t index = 0; index < count; index++)
+        items[index] = load(top + count - 1 - index);
+    machine->stack += count;
+    return set_list(machine, result, items + count);
+}
+
+/* Computes list(range(start, stop, step)). Returns 0 to fall back to CPython. */
+NEVER_INLINE int range(mr_mapper *machine, value *result, const value *start, const value *stop, const value *step)
+{
+    value *end = machine->next_item;
+    if ((start->type | stop->type | step->type) != MR_MAPPER_INT || !step->integer)
+        return 0;
+    for (int64_t number = start->integer; step->integer > 0 ? number < stop->integer : number > stop->integer;) {
+        if (end == machine->stack)
+            return 0;
+        set_int(end++, number);
+        if (__builtin_add_overflow(number, step->integer, &number))
+            break;
+    }
+    return set_list(machine, result, end);
 }
 
 /* Pops the first item of a list into *first. Returns 0 if the list is empty; here, 0 does not mean a fallback. */

@@ -8,6 +8,7 @@
 
 #include "base/mr_utf8.h"
 #include "mapper/mr_mapper_values.h"
+#include "strings/mr_utf8_strings.h"
 
 #if defined(__SSE2__)
 #include <emmintrin.h>
@@ -96,6 +97,30 @@ ALWAYS_INLINE uint8_t *allocate_text(mr_mapper *machine, size_t size)
     return start;
 }
 
+/* Copies text to the end of the text buffer. Returns 0 if it is full. */
+ALWAYS_INLINE int append_text(mr_mapper *machine, value text)
+{
+    uint8_t *out = allocate_text(machine, text.size);
+    if (out && text.size <= VECTOR) { /* most are words, for which a call would cost more than the copy */
+        const vector bytes = vector_at(text.text);
+        memcpy(out, &bytes, VECTOR);
+    } else if (out) {
+        memmove(out, text.text, text.size); /* stale text from an earlier record may overlap */
+    }
+    return out != NULL;
+}
+
+/* Returns the offset of the first `byte` in text[start:], or the text's size if there is none. */
+ALWAYS_INLINE size_t find_byte(value text, size_t start, uint8_t byte)
+{
+    for (; start < text.size; start += VECTOR) {
+        const uint64_t found = mask_of((vector)(vector_at(text.text + start) == byte)) & first_bits(text.size - start);
+        if (found)
+            return start + (size_t)__builtin_ctzll(found);
+    }
+    return text.size;
+}
+
 /* ---- split() ---- */
 
 /* Returns a mask of the bytes in a 64-byte lane that belong to non-ASCII whitespace. *carry passes the remaining bytes
@@ -148,7 +173,7 @@ ALWAYS_INLINE uint64_t mask_of_spaces(const mr_mapper *machine, const uint8_t *l
  * final item. */
 ALWAYS_INLINE int has_room_for_lane(const mr_mapper *machine, const value *item)
 {
-    return machine->items_end - item > LANE;
+    return machine->stack - item > LANE;
 }
 
 /* Splits text at whitespace, writing the words at machine->next_item. Returns the end of the items, or NULL if the
@@ -227,8 +252,7 @@ NEVER_INLINE int split(mr_mapper *machine, value *result, value text, const valu
         end = items + splits_max + 1;
         end[-1] = text_between(text, (size_t)(end[-1].text - text.text), text.size);
     }
-    machine->next_item = end;
-    return set_value(result, (value){.items = items, .size = (uint32_t)(end - items), .type = MR_MAPPER_LIST});
+    return set_list(machine, result, end);
 }
 
 /* ---- strip() ---- */
@@ -283,7 +307,7 @@ ALWAYS_INLINE int strip(const mr_mapper *machine, value *result, value text, val
 
 /* ---- lower() ---- */
 
-/* Lowercases the non-ASCII characters of `text` into `copy`. Returns 0 to fall back to CPython. */
+/* Lowercases the non-ASCII characters of `text` into `copy`. Returns 0 at a character that has an unusual case. */
 NEVER_INLINE int lower_wide(const mr_mapper *machine, value text, uint8_t *copy)
 {
     uint32_t *cache = machine->lower_cache;
@@ -309,12 +333,10 @@ NEVER_INLINE int lower_wide(const mr_mapper *machine, value text, uint8_t *copy)
     return 1;
 }
 
-/* Computes text.lower(): ASCII with vectors, then any other characters. Returns 0 to fall back to CPython. */
-ALWAYS_INLINE int lower(mr_mapper *machine, value *result, value text)
+/* Writes the lower case of `text` to `copy`: ASCII with vectors, then any other characters. Returns 0 at a character
+ * that has an unusual case. */
+ALWAYS_INLINE int lower_usual(const mr_mapper *machine, value text, uint8_t *copy)
 {
-    uint8_t *copy = text.type & MR_MAPPER_TEXT ? allocate_text(machine, text.size) : NULL;
-    if (!copy)
-        return 0;
     vector all_bytes = {0}; /* includes bytes past the end, which at worst cause a needless lower_wide() */
     for (size_t offset = 0; offset < text.size; offset += VECTOR) {
         vector bytes = vector_at(text.text + offset);
@@ -322,8 +344,43 @@ ALWAYS_INLINE int lower(mr_mapper *machine, value *result, value text)
         bytes |= in_range(bytes, 'A', 'Z') & 0x20;
         memcpy(copy + offset, &bytes, VECTOR);
     }
-    if (text.type == MR_MAPPER_STR && (mask_of(all_bytes) & first_bits(text.size)) && !lower_wide(machine, text, copy))
+    return text.type != MR_MAPPER_STR || !(mask_of(all_bytes) & first_bits(text.size)) ||
+           lower_wide(machine, text, copy);
+}
+
+/* Computes text.lower() for a str that has an unusual case, and writes it at `lowered`, the last allocation of text.
+ * Returns 0 to fall back to CPython.
+ *
+ * A single capital sigma must not send a whole document to CPython, so only its piece goes to the interpreter's
+ * method. Pieces end at spaces, because the case of a sigma depends on no letter beyond a space.
+ */
+NEVER_INLINE int lower_in_pieces(mr_mapper *machine, value *result, value text, uint8_t *lowered)
+{
+    machine->next_text = lowered;
+    for (size_t start = 0, stop; start < text.size; start = stop) {
+        stop = find_byte(text, start + LANE, ' ');
+        const value piece = text_between(text, start, stop);
+        uint8_t *out = allocate_text(machine, piece.size);
+        if (!out)
+            return 0;
+        if (lower_usual(machine, piece, out))
+            continue;
+        const ptrdiff_t size = machine->lower_text(piece.text, piece.size, out, (size_t)(machine->text_end - out));
+        if (size < 0)
+            return 0;
+        machine->next_text = out + size;
+    }
+    return set_text(machine, result, lowered, MR_MAPPER_STR);
+}
+
+/* Computes text.lower(). Returns 0 to fall back to CPython. */
+ALWAYS_INLINE int lower(mr_mapper *machine, value *result, value text)
+{
+    uint8_t *copy = text.type & MR_MAPPER_TEXT ? allocate_text(machine, text.size) : NULL;
+    if (!copy)
         return 0;
+    if (!lower_usual(machine, text, copy))
+        return lower_in_pieces(machine, result, text, copy);
     text.text = copy;
     return set_value(result, text);
 }
@@ -346,6 +403,18 @@ ALWAYS_INLINE int has_affix(mr_mapper *machine, value *result, value text, value
     return (text.type & MR_MAPPER_TEXT) && set_bool(result, 0);
 }
 
+/* Returns the offset of the first `part` in text[start:], or the text's size if there is none or the work budget is
+ * exhausted. The part must not be empty. */
+ALWAYS_INLINE size_t find_part(mr_mapper *machine, value text, size_t start, value part)
+{
+    for (; machine->work_left >= 0; start++) {
+        start = find_byte(text, start, part.text[0]);
+        if (start == text.size || part.size == 1 || text_matches_at(machine, text, start, part))
+            return start;
+    }
+    return text.size;
+}
+
 /* Computes `part in text`. Returns 0 to fall back to CPython. */
 NEVER_INLINE int is_substring(mr_mapper *machine, value *result, value part, value text)
 {
@@ -354,27 +423,65 @@ NEVER_INLINE int is_substring(mr_mapper *machine, value *result, value part, val
         return set_bool(result, memchr(text.text, (int)part.integer, text.size) != NULL);
     if (!are_text(part, text))
         return 0;
-    for (size_t lane = 0; part.size && lane < text.size; lane += LANE) {
-        const uint8_t first_byte = part.text[0];
-        uint64_t candidates = mask_of_range(text.text + lane, first_byte, first_byte) & first_bits(text.size - lane);
-        while (candidates)
-            if (text_matches_at(machine, text, lane + pop_bit(&candidates), part))
-                return set_bool(result, 1);
-        if (machine->work_left < 0)
+    const int is_found = !part.size || find_part(machine, text, 0, part) < text.size;
+    return machine->work_left >= 0 && set_bool(result, is_found);
+}
+
+/* Computes text.count(part). Returns 0 to fall back to CPython. */
+NEVER_INLINE int count_parts(mr_mapper *machine, value *result, value text, value part)
+{
+    int64_t count = 0;
+    if (!are_text(text, part) || !part.size)
+        return 0;
+    for (size_t offset = 0; (offset = find_part(machine, text, offset, part)) < text.size; offset += part.size)
+        count++;
+    return machine->work_left >= 0 && set_int(result, count);
+}
+
+/* Computes text.replace(part, replacement). Returns 0 to fall back to CPython. */
+NEVER_INLINE int replace(mr_mapper *machine, value *result, value text, const value *part, const value *replacement)
+{
+    const uint8_t *replaced = machine->next_text;
+    size_t start = 0;
+    if (!are_text(text, *part) || !are_text(text, *replacement) || !part->size)
+        return 0;
+    for (size_t stop; (stop = find_part(machine, text, start, *part)) < text.size; start = stop + part->size)
+        if (!append_text(machine, text_between(text, start, stop)) || !append_text(machine, *replacement))
+            return 0;
+    if (machine->work_left < 0)
+        return 0;
+    if (!start)
+        return set_value(result, text);
+    return append_text(machine, text_between(text, start, text.size)) && set_text(machine, result, replaced, text.type);
+}
+
+/* Computes separator.join(parts) for a list or a tuple. Returns 0 to fall back to CPython. */
+NEVER_INLINE int join(mr_mapper *machine, value *result, value separator, value parts)
+{
+    const uint8_t *joined = machine->next_text;
+    if (!(separator.type & MR_MAPPER_TEXT) || !(parts.type & MR_MAPPER_SEQUENCE))
+        return 0;
+    for (size_t index = 0; index < parts.size; index++) {
+        const value part = load(parts.items + index);
+        if (!are_text(separator, part) || (index && !append_text(machine, separator)) || !append_text(machine, part))
             return 0;
     }
-    return set_bool(result, !part.size);
+    return set_text(machine, result, joined, separator.type);
 }
 
 /* Computes left + right for two str or two bytes. Returns 0 to fall back to CPython. */
 NEVER_INLINE int concatenate(mr_mapper *machine, value *result, value left, value right)
 {
-    uint8_t *joined = are_text(left, right) ? allocate_text(machine, (size_t)left.size + right.size) : NULL;
-    if (!joined)
-        return 0;
-    memmove(joined, left.text, left.size); /* stale text from an earlier record may overlap */
-    memmove(joined + left.size, right.text, right.size);
-    return set_value(result, (value){.text = joined, .size = left.size + right.size, .type = left.type});
+    const uint8_t *joined = machine->next_text;
+    return are_text(left, right) && append_text(machine, left) && append_text(machine, right) &&
+           set_text(machine, result, joined, left.type);
+}
+
+/* Computes bytes.decode() for UTF-8. Returns 0 to fall back to CPython. */
+ALWAYS_INLINE int decode(const mr_mapper *machine, value *result, value bytes)
+{
+    return bytes.type == MR_MAPPER_BYTES && mr_utf8_is_valid(machine->cpu_path->vector, bytes.text, bytes.size) &&
+           set_value(result, (value){.text = bytes.text, .size = bytes.size, .type = MR_MAPPER_STR});
 }
 
 #endif

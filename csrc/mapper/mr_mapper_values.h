@@ -16,6 +16,11 @@
 
 #define EXACT_INT_MAX ((int64_t)1 << 53) /* a double represents every int up to this exactly */
 
+/* The work budget per input byte, and the cost of a loop iteration. The budget keeps runs short, because signals are
+ * not handled during a run. It still allows a loop over all pairs of a few hundred words. */
+#define WORK_PER_BYTE 1024
+#define WORK_PER_ITERATION 16
+
 typedef mr_mapper_value value;
 
 /* Copies a value field by field, because one wide load would stall on the narrow stores that just wrote it. */
@@ -24,10 +29,12 @@ ALWAYS_INLINE value load(const volatile value *source)
     return (value){.integer = source->integer, .size = source->size, .type = source->type};
 }
 
-/* Stores a result and returns 1, which means success. */
+/* Stores a result and returns 1, which means success. For the same reason, it does not copy the struct as a whole. */
 ALWAYS_INLINE int set_value(value *result, value source)
 {
-    *result = source;
+    result->integer = source.integer;
+    result->size = source.size;
+    result->type = source.type;
     return 1;
 }
 
@@ -46,6 +53,20 @@ ALWAYS_INLINE int set_int(value *result, int64_t integer)
 ALWAYS_INLINE int set_float(value *result, double real)
 {
     return !isnan(real) && set_value(result, (value){.real = real, .type = MR_MAPPER_FLOAT});
+}
+
+/* Stores the list of the items that were written from machine->next_item up to `end`, and allocates them. */
+ALWAYS_INLINE int set_list(mr_mapper *machine, value *result, value *end)
+{
+    const value *items = machine->next_item;
+    machine->next_item = end;
+    return set_value(result, (value){.items = items, .size = (uint32_t)(end - items), .type = MR_MAPPER_LIST});
+}
+
+/* Stores the text that was allocated since `start`. */
+ALWAYS_INLINE int set_text(const mr_mapper *machine, value *result, const uint8_t *start, uint32_t type)
+{
+    return set_value(result, (value){.text = start, .size = (uint32_t)(machine->next_text - start), .type = type});
 }
 
 ALWAYS_INLINE value text_between(value text, size_t start, size_t stop)
@@ -159,7 +180,7 @@ ALWAYS_INLINE int is_member(value *result, value scalar, value set)
 {
     if (set.type != MR_MAPPER_SET || !(scalar.type & MR_MAPPER_SCALAR))
         return 0;
-    return set_bool(result, set.items[slot_of(set.items, set.size, canonical(scalar))].type != 0);
+    return set_bool(result, set.size && set.items[slot_of(set.items, set.size, canonical(scalar))].type != 0);
 }
 
 #endif

@@ -93,6 +93,12 @@ static uint32_t entry_of(const mr_runs_rule *rule, uint32_t point)
     return entry;
 }
 
+int mr_runs_is_member(const mr_runs_rule *rule, uint32_t point)
+{
+    const uint32_t entry = entry_of(rule, point);
+    return entry ? (int)(entry & MR_RUNS_MEMBER) : -1;
+}
+
 /* Returns the code point at the start of bytes[0, len), and sets *size. An invalid byte b decodes to U+DC00 + b. */
 INLINE uint32_t decode(const uint8_t *bytes, size_t len, unsigned *size)
 {

@@ -58,6 +58,9 @@ typedef struct {
 /* Fills the rule's tables for single-byte characters. LF is never a member. Returns 0 if `describe` failed. */
 int mr_runs_prepare(mr_runs_rule *rule);
 
+/* Returns 1 if a non-ASCII code point is in the class of a rule for UTF-8, 0 if not, and -1 if `describe` failed. */
+int mr_runs_is_member(const mr_runs_rule *rule, uint32_t point);
+
 /* Returns the output capacity needed for `size` bytes of text. */
 static inline size_t mr_runs_room(size_t size)
 {

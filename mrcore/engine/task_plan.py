@@ -43,7 +43,7 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
         writing, pairing, feeding: native replacements for ``operators``. At most one is set.
         row_shuffle: the layouts of the shuffled records, if they are flat rows.
         merging: the native replacement for ``after``.
-        sources: the source code of each operator, if map tasks should translate them; None for a built-in function.
+        function_sources: the source code of the user's functions if map tasks should translate them, and else None.
     """
 
     operators: tuple[Operator, ...] = ()
@@ -58,7 +58,7 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
     feeding: RowFeeding | None = None
     row_shuffle: RowShuffle | None = None
     merging: tuple[RowMerging, RowWriting] | None = None
-    sources: tuple[FunctionSource | None, ...] = ()
+    function_sources: tuple[FunctionSource, ...] | None = None
     decoding_remedy: str = ""
 
     @property

@@ -1,52 +1,39 @@
-"""Random mappers of the subset that is translated, and random lines with odd numbers, spaces and letters."""
+"""Random mappers of the subset that is translated, for the lines of ``random_mapper_inputs``."""
 
-ODD_NUMBERS = (
-    "0", "-0", "+7", "007", "1_000", "-", "+", ".", "1.", ".5", "-.5e1", "1e3", "1E-400", "1e999", "1e", "0x1f", "--1",
-    "nan", "-inf", "Infinity", "\u0663", "\uff11", "\xb2", "0.1", "-0.0", "4.9e-324", "1.7976931348623157e308", "1\0",
-    "9007199254740992", "9007199254740993", "3037000500", "9223372036854775807", "-9223372036854775808",
-    "9223372036854775808", "0.30000000000000004", "123456789012345.6", "\x1c1", "1\r", "\x0b2",
-)  # fmt: skip
-ODD_NUMBERS += ("0" * 70 + "1",)
-WORDS = ("a", "b", "ab", "aa", "The", "the", "END.", ".,x,.", "GET", "#", "", "internationalization", "x" * 61)
-ODD_WORDS = (
-    "\xc9t\xe9", "\u041c\u0438\u0440", "\u039f\u0394\u039f\u03a3", "\u03a3", "\u0130z", "\u212a", "\u023a", "\u1e9e",
-    "\u01c5", "\u65e5\u672c\u3002", "\U00010400x", "\U0001f600", "\U000e0041", "\xab\xe9\xbb", "\u2014", "\ufeff",
-    "\u200b", "\u180e", "a\0b", "\x7f", "@[`{",
-)  # fmt: skip
-SEPARATORS = (" ", " ", ",", "\t", ", ", "::", "\u2014")
-ODD_SPACES = (*"\r\x0b\x0c\x1c\x1f\x85\xa0\u1680\u2003\u2028\u202f\u205f\u3000", "  ", ":::", " " * 70)
-NOT_UTF8 = (b"\xff", b"\xc3", b"\x80", b"\xed\xa0\x80", b"\xc0\xaf", b"\xf4\x90\x80\x80", b"\xe2\x80")
+import json
+
+from random_mapper_inputs import ODD_WORDS, SEPARATORS, WORDS
+
 INTS = (0, 1, 1, 2, 3, 7, 10, -1, -2, 1000, 2**31, 2**53 + 1, 2**62, 2**63 - 1, -(2**63))
 FLOATS = ("0.0", "-0.0", "0.1", "0.5", "1.0", "-2.5", "3.0", "1e16", "1e308", "1e-320", "1e999")
 SCALARS = ("text", "text", "int", "int", "float", "bool")
-
-
-def random_text(draw, separator, line_count):
-    """Returns lines whose fields are mostly a word, an int and a float, in turn."""
-    odd_share = draw.choice((0.02, 0.1, 0.4))
-
-    def field(column):
-        if draw.random() < odd_share:
-            return draw.choice(draw.choice((ODD_NUMBERS, ODD_NUMBERS, ODD_WORDS, ODD_SPACES)))
-        if column % 3 == 0:
-            return "".join(draw.choices(draw.choice((WORDS, WORDS, ODD_WORDS)), k=draw.choice((1, 1, 2))))
-        size = 10 ** draw.choice((1, 1, 1, 3, 9, 18))
-        if column % 3 == 1:
-            return str(draw.randint(-size // 3, size))
-        return f"{draw.uniform(-size / 3, size):.{draw.choice((0, 1, 2, 12))}f}"
-
-    lines = []
-    for _ in range(line_count):
-        line = ""
-        for column in range(draw.choice((0, 1, 2, 6, 6, 6, 21, *[3] * 20))):
-            line += draw.choice(ODD_SPACES) if draw.random() < odd_share else ""
-            line += separator + field(column) if column else field(column)
-        encoded = line.encode()
-        if draw.random() < odd_share / 4:
-            at = draw.choice((0, draw.randint(0, len(encoded))))
-            encoded = encoded[:at] + draw.choice(NOT_UTF8) + encoded[at:]
-        lines.append(encoded)
-    return b"\n".join(lines) + draw.choice((b"", b"\n"))
+IMPORTS = "import csv, io, json, math, re\nfrom io import StringIO\nfrom json import loads"
+CLASSES = (
+    r"\w",
+    r"[\w']",
+    r"\W",
+    r"\S",
+    r"\s",
+    r"\d",
+    "[a-z]",
+    "[A-Za-z]",
+    r"[^\W\d_]",
+    "[^,]",
+    ".",
+    "a",
+    r"[\xe9-\xff.]",
+)
+RUNS = (*["{0}+"] * 12, r"\b{0}+\b", "({0}+)", "{0}{{2,}}", r"\b{0}{0}+\b", r"\b{0}{{2,3}}\b", "{0}*", "{0}")
+FLAGS = ("re.I", "re.I", "re.A", "re.S", "re.X", "re.M")
+# A handler of errors is not translated, and may change what the mapper reads.
+CHANGES = (
+    "WORDS.add($word$)",
+    "WORDS.clear()",
+    "ITEMS.reverse()",
+    "ITEMS[0] = $word$",
+    "STATE.limit += 1",
+    "print(end='')",
+)
 
 
 class RandomMapper:
@@ -54,22 +41,33 @@ class RandomMapper:
 
     def __init__(self, draw):
         self.draw = draw
+        self.form = draw.choice(("fields", "fields", "json", "csv"))
         self.encoding = draw.choice((None, "utf-8", "utf-8"))
-        self.separator = draw.choice(SEPARATORS)
+        self.separator = draw.choice((",", ",", "\t", " ") if self.form == "csv" else SEPARATORS)
+        self.has_str = bool(self.encoding) or self.form != "fields"  # whether the fields of a record are str
         self.globals = []
+        self.members = None  # the attributes and methods of the class, if the mapper is one
         self.has_line = True  # whether x is still the record
         self.types = {}  # of the variables in scope; that of a tuple is the tuple of its items' types
+        # These bound the size of the module, and the time of its nested loops.
+        self.helpers_left = 3
+        self.loops_left = 4
 
     def module(self):
         draw = self.draw
         pair = (self.any_type(), self.any_type())
+        words = [self.part("literal", 0) for _ in range(3)]
+        state = [f"WORDS = set([{', '.join(words)}])", f"ITEMS = [{', '.join(words)}]", "class STATE: limit = 2"]
         if draw.random() < 0.4:
-            body = self.function_body("text", "yield", pair)
-            functions = ["class Job:", " def map(self, x, ctx):", *[f"  {line}" for line in body]]
+            self.members = []
+            body = self.function_body({"x": "text"}, "yield", pair)
+            functions = ["class Job:", *_indented([*self.members, "def map(self, x, ctx):", *_indented(body)])]
             steps = ["('map_record', Job().map)"]
         else:
             functions, steps = self.chain(pair)
-        return "\n".join([*self.globals, *functions, f"STEPS = [{', '.join(steps)}]"])
+        if self.has_str and not self.encoding and (self.form == "csv" or draw.random() < 0.5):
+            steps.insert(0, draw.choice(("('map', bytes.decode)", "('map', lambda x: x.decode('utf-8'))")))
+        return "\n".join([IMPORTS, *state, *self.globals, *functions, f"STEPS = [{', '.join(steps)}]"])
 
     def chain(self, pair):
         draw = self.draw
@@ -84,7 +82,7 @@ class RandomMapper:
                 steps.append(f"({kind!r}, lambda x: {self.result(kind, result)})")
             else:
                 form = draw.choice((kind, "yield")) if kind == "flat_map" else kind
-                functions += [f"def step{number}(x):", *_indented(self.function_body(argument, form, result))]
+                functions += [f"def step{number}(x):", *_indented(self.function_body({"x": argument}, form, result))]
                 steps.append(f"({kind!r}, step{number})")
             argument = argument if kind == "filter" else result
             self.has_line &= kind == "filter"
@@ -102,24 +100,64 @@ class RandomMapper:
             return f"[{', '.join(self.of(wanted) for _ in range(self.draw.randrange(3)))}]"
         if wanted == "text" and self.draw.random() < 0.5:
             return self.of("list")
+        if self.draw.random() < 0.1:
+            return f"({self.result(kind, wanted)} if {self.of('bool')} else [])"
+        if self.helpers_left and self.draw.random() < 0.2:
+            return self.helper_call(self.draw.choice(("yield", "flat_map")), wanted)
+        return self.draw.choice(("[{}]", "({})")).format(self.comprehension(wanted, 2))
+
+    def comprehension(self, wanted, depth):
         outer = dict(self.types)
         clauses = ""
         for _ in range(self.draw.choice((1, 1, 1, 2))):
-            items = self.of("list", 1)
-            clauses += f" for {self.variable('text')} in {items}"
-            clauses += f" if {self.of('bool')}" if self.draw.random() < 0.3 else ""
-        comprehension = self.draw.choice(("[{}]", "({})")).format(self.of(wanted) + clauses)
+            clauses += f" for {self.loop_header()}"
+            clauses += f" if {self.of('bool', depth)}" if self.draw.random() < 0.3 else ""
+        comprehension = self.of(wanted, depth) + clauses
         self.types = outer
         return comprehension
 
+    def loop_header(self):
+        """Returns a new variable, ``in``, and something to iterate over."""
+        self.loops_left -= 1
+        if self.loops_left < 0:
+            return f"{self.variable('int')} in range(1)"
+        kind = self.draw.choice(("text", "text", "text", "int", "list" if self.form == "csv" else "text"))
+        if self.helpers_left and self.draw.random() < 0.1:
+            items = self.helper_call("yield", kind)
+        else:
+            items = self.filled(self.draw.choice(ITERABLES[kind]), 1)
+        return f"{self.variable(kind)} in {items}"
+
+    def helper_call(self, form, result):
+        """Defines a function or a method with random parameters, and returns a call of it."""
+        draw = self.draw
+        name = f"helper{self.helpers_left}"
+        self.helpers_left -= 1
+        outer = self.types, self.has_line, self.members
+        parameters = {"x": self.types.get("x", "text"), "p": self.any_type(), "q": draw.choice(("text", "int", "list"))}
+        arguments = ["x" if "x" in self.types else self.of("text", 0), self.of(parameters["p"], 1)]
+        arguments += draw.choice(([], [self.of(parameters["q"], 1)], [f"q={self.of(parameters['q'], 1)}"]))
+        default = {"text": self.part("literal", 0), "int": "7", "list": "ITEMS"}[parameters["q"]]
+        is_method = self.members is not None and draw.random() < 0.7
+        self.members = self.members if is_method else None
+        self.has_line &= "x" in self.types
+        body = self.function_body(parameters, form, result, depth=1)
+        lines = [f"def {name}({'self, ' if is_method else ''}x, p, q={default}):", *_indented(body)]
+        self.types, self.has_line, self.members = outer
+        (self.members if is_method else self.globals).extend(lines)
+        return f"{'self.' if is_method else ''}{name}({', '.join(arguments)})"
+
     # ---- statements
 
-    def function_body(self, argument, form, result):
+    def function_body(self, parameters, form, result, depth=2):
         def output():
+            if form == "yield" and self.draw.random() < 0.1:
+                return f"yield from {self.result('flat_map', result)}"
             return f"yield {self.of(result)}" if form == "yield" else f"return {self.result(form, result)}"
 
-        self.types = {"x": argument}
-        return [*self.block(output, 2, in_loop=False), output()]
+        self.types = dict(parameters)
+        statements = self.block(output, depth, in_loop=False) if self.draw.random() < depth / 2 + 0.2 else []
+        return [*statements, output()]
 
     def block(self, output, depth, in_loop):
         return [line for _ in range(self.draw.randint(1, 3)) for line in self.statement(output, depth, in_loop)]
@@ -127,7 +165,8 @@ class RandomMapper:
     def nested(self, header, output, depth, in_loop, outer):
         lines = self.block(output, depth - 1, in_loop)
         if self.draw.random() < 0.2:
-            lines.append(self.draw.choice(("continue" if in_loop else "pass", "return")))
+            exits = ("continue", "break") if in_loop else ("pass", "return")
+            lines.append(self.draw.choice((*exits, *exits, "return", "raise ValueError(1)")))
         if self.draw.random() < 0.95:  # else later code may read a variable that has no value
             self.types = dict(outer)
         return [header, *_indented(lines)]
@@ -135,15 +174,18 @@ class RandomMapper:
     def statement(self, output, depth, in_loop):
         draw = self.draw
         outer = dict(self.types)
-        kind = draw.choice(("assign", "assign", "update", "unpack", "swap", "output", "if", "if", "for", "for"))
+        kind = draw.choice(("assign", "assign", "update", "unpack", "swap", "output", "if", "if", "for", "for", "try"))
+        if kind == "try" and depth:
+            return self.try_statement(output, depth, in_loop)
         if kind == "if" and depth:
             lines = self.nested(f"if {self.of('bool')}:", output, depth, in_loop, outer)
             if draw.random() < 0.3:
                 lines += self.nested(f"elif {self.of('bool')}:", output, depth, in_loop, outer)
             return lines + (self.nested("else:", output, depth, in_loop, outer) if draw.random() < 0.4 else [])
         if kind == "for" and depth:
-            items = self.of("list", 1)
-            return self.nested(f"for {self.variable('text')} in {items}:", output, depth, True, outer)
+            return self.nested(f"for {self.loop_header()}:", output, depth, True, outer)
+        if kind == "update" and draw.random() < 0.1:
+            return [f"assert {self.of('bool')} or {self.of('bool')}"]
         if kind == "update":
             name = draw.choice(list(self.types))
             return [f"{name} {draw.choice('+-')}= {self.of('int', 1)}"] if self.types[name] == "int" else ["pass"]
@@ -158,10 +200,23 @@ class RandomMapper:
             self.has_line &= first == second or "x" not in (first, second)
             return [f"{first}, {second} = {second}, {first}"]
         if kind == "assign":
-            wanted = draw.choice(("list", self.any_type(), self.any_type()))
+            wanted = draw.choice(
+                ("list", self.any_type(), self.any_type(), "object" if self.form == "json" else "text")
+            )
             value = self.of(wanted, is_stored=in_loop)
             return [" = ".join([*(self.variable(wanted) for _ in range(draw.choice((1, 1, 2)))), value])]
         return [output()]
+
+    def try_statement(self, output, depth, in_loop):
+        draw = self.draw
+        outer = dict(self.types)
+        lines = ["try:", *_indented(self.block(output, depth - 1, in_loop))]
+        after_body, self.types = self.types, outer
+        handler = [self.filled(draw.choice(CHANGES), 0)] if draw.random() < 0.4 else []
+        handler.append(draw.choice(("pass", "return", "raise", "continue" if in_loop else "pass", output())))
+        self.types = after_body
+        lines += [f"except {draw.choice(('ValueError', '(IndexError, KeyError)', 'Exception'))}:", *_indented(handler)]
+        return lines + (["else:", *_indented(self.block(output, depth - 1, in_loop))] if draw.random() < 0.2 else [])
 
     def variable(self, kind):
         name = self.draw.choice("abcdefghijx")
@@ -175,14 +230,14 @@ class RandomMapper:
         """Returns an expression. One that a loop stores must not double in size with each round."""
         while True:
             expression = self.expression(wanted, self.draw.randint(0, depth + 1))
-            if not is_stored or not any(sign in expression for sign in (" + ", " * ", " ** ", ",)")):
+            if not is_stored or not any(sign in expression for sign in GROWING):
                 return expression
             wanted = "int"
 
     def expression(self, wanted, depth):
         draw = self.draw
         if draw.random() < 0.004:
-            wanted = draw.choice((*SCALARS, "list", "none"))
+            wanted = draw.choice((*SCALARS, "list", "none", "none"))
         names = [name for name, kind in self.types.items() if kind == wanted]
         for name, kind in self.types.items():
             if isinstance(kind, tuple):
@@ -190,9 +245,19 @@ class RandomMapper:
                 names += [f"{name}[{index}]" for index in indices if kind[index] == wanted]
         if names and draw.random() < (0.3 if depth > 0 else 0.9):
             return draw.choice(names)
+        if depth > 0 and draw.random() < 0.07:
+            other = draw.choice((self.expression(wanted, depth - 1), "None"))
+            return f"({self.expression(wanted, depth - 1)} if {self.expression('bool', depth - 1)} else {other})"
+        if depth > 0 and self.helpers_left and draw.random() < 0.04:
+            return self.helper_call("map", wanted)
         if isinstance(wanted, tuple):
             return f"({', '.join(self.expression(kind, depth - 1) for kind in wanted)},)"
-        return self.filled(draw.choice(FORMS[wanted] if depth > 0 else LEAVES[wanted]), depth - 1)
+        forms = FORMS[wanted] if depth > 0 else LEAVES[wanted]
+        if self.form == "json" and draw.random() < 0.3:
+            forms = JSON_FORMS[wanted]
+        elif self.has_str and depth > 0 and draw.random() < 0.1:
+            forms = STR_FORMS.get(wanted, forms)
+        return self.filled(draw.choice(forms), depth - 1)
 
     def filled(self, form, depth):
         """Replaces each name between dollar signs by a random expression or token."""
@@ -208,26 +273,56 @@ class RandomMapper:
             return self.filled(str(draw.choice(TOKENS[name])), depth)
         if name == "collection":
             members = ", ".join(self.part("member", 0) for _ in range(draw.randint(1, 8)))
-            form = draw.choice(("({},)", "[{}]", "{{{}}}", "frozenset([{}])"))
-            return self.named(form.format(members)) if "frozen" in form else form.format(members)
+            form = draw.choice(("({},)", "[{}]", "{{{}}}", "frozenset([{}])", "set([{}])", "list([{}])", "set()"))
+            return self.named(form.format(members)) if form[0] in "fsl" else form.format(members)
+        if name == "comprehension":
+            return self.comprehension("text", 0)
+        if name == "generator":
+            return self.helper_call("yield", "text") if self.helpers_left else "ITEMS"
+        if name in ("findall", "re.split", "re.sub"):
+            return self.search(name.removeprefix("re."), depth)
         if name == "character":  # an item of bytes is an int
-            return self.filled("$text$[$small$]" if self.encoding else "$text$[:1]", depth)
+            return self.filled("$text$[$small$]" if self.has_str else "$text$[:1]", depth)
+        if name == "record":
+            return "x" if self.has_line else self.part("line", depth)
         if name == "row":
-            return self.filled("x.split($fields$)" if self.has_line else "$line$.split($fields$)", depth)
+            return self.filled(draw.choice(ROWS[self.form]), depth)
         if name == "fields" and self.separator == " ":
             return ""
+        if name == "delimiter":
+            return "" if self.separator == "," else f", delimiter={self.separator!r}"
+        fields = ("Ab", "-12", "2.75", "c")
+        members = {"row": fields, "word": "a b", "int": 3, "float": 0.5}
         texts = {
             "fields": (self.separator,),
-            "line": (self.separator.join(("Ab", "-12", "2.75", "c")),),
+            "line": (
+                json.dumps({**members, "inner": members}) if self.form == "json" else self.separator.join(fields),
+            ),
             "separator": (*SEPARATORS, "a", "aa", "\xe9", "1", ""),
             "characters": (".,", "", " a", "x0-", "\xab\xbb.", "\u3002\U0001f600\xe9"),
             "word": (*WORDS, *WORDS, *ODD_WORDS, "1", "-"),
+            "short": ("", " ", "a", "\xe9", "\n"),
         }
-        text = draw.choice(texts[name])
-        literal = repr(text.encode() if (self.encoding is None) != (draw.random() < 0.005) else text)
-        return self.named(literal) if draw.random() < 0.1 else literal
+        literal = self.literal(draw.choice(texts["word" if name == "literal" else name]))
+        return self.named(literal) if name != "literal" and draw.random() < 0.1 else literal
+
+    def literal(self, text):
+        return repr(text if self.has_str != (self.draw.random() < 0.005) else text.encode())
+
+    def search(self, method, depth):
+        """Returns a call of a function of ``re``, or of the method of a compiled pattern."""
+        draw = self.draw
+        pattern = self.literal(draw.choice(RUNS if method == "findall" else ("{}", "{}+")).format(draw.choice(CLASSES)))
+        arguments = self.filled("$short$, $text$" if method == "sub" else "$text$", depth)
+        flags = f", flags={draw.choice(FLAGS)}" if draw.random() < 0.2 else ""
+        if draw.random() < 0.5:
+            return f"re.{method}({pattern}, {arguments}{flags})"
+        return f"{self.named(f're.compile({pattern}{flags})')}.{method}({arguments})"
 
     def named(self, constant):
+        if self.members is not None and self.draw.random() < 0.5 and "self." not in constant:
+            self.members.append(f"a{len(self.members)} = {constant}")
+            return f"self.a{len(self.members) - 1}"
         self.globals.append(f"G{len(self.globals)} = {constant}")
         return f"G{len(self.globals) - 1}"
 
@@ -240,13 +335,46 @@ TOKENS = {
     "any float": FLOATS,
     "number": ("$int$", "$float$", "$float$", "$bool$"),
     "any": ("$text$", "$int$", "$float$", "$bool$", "$list$"),
-    "member": ("$word$", "$word$", "$any int$", "$any float$", "True", "None"),
+    "member": ("$literal$", "$literal$", "$any int$", "$any float$", "True", "None"),
     "sign": ("+", "-", "//", "%"),
     "order": ("==", "!=", "<", "<=", ">", ">="),
     "logic": ("and", "or"),
     "in": ("in", "not in"),
     "strip": ("strip", "lstrip", "rstrip"),
     "affix": ("startswith", "endswith"),
+    "test": ("isalpha", "isalnum", "isdigit"),
+    "loads": ("json.loads", "loads"),
+    "key": ("'row'", "'word'", "'int'", "'\xe9'", "'inner'", "'other'", "$text$"),
+    "reader": (
+        "csv.reader([$record$]$delimiter$)",
+        "csv.reader(StringIO($record$)$delimiter$)",
+        "csv.reader(io.StringIO($record$, newline='')$delimiter$)",
+    ),
+}
+# An expression with one of these may be larger than its operands.
+GROWING = (" + ", " * ", " ** ", ",)", ".join(", ".replace(", "sub(", 'f"', "helper", " for ", "str(", "', ")
+ROWS = {
+    "fields": ("$record$.split($fields$)",),
+    "json": ("$object$['row']", "$object$.get('row', [])"),
+    "csv": ("next($reader$)", "next($reader$, [])", "list($reader$)[0]"),
+}
+ITERABLES = {
+    "text": ("$list$", "$list$", "$list$", "($text$, $text$)"),
+    "int": ("range(len($list$))", "range($small$, len($list$) - 1)", "range(5, $small$, $small$)"),
+    "list": ("$reader$",),
+}
+JSON_FORMS = {
+    "text": ("$object$['word']", "$object$.get('word', $text$)", "$object$.get($key$)"),
+    "list": ROWS["json"],
+    "int": ("$object$['int']", "$object$.get('int', 0)"),
+    "float": ("$object$['float']", "$object$.get('float', $float$)"),
+    "bool": ("($key$ $in$ $object$)", "(not $object$)", "$object$.get('\xe9')", "(not $object$.get($key$))"),
+    "object": ("$loads$($record$)",),
+    "none": ("$object$.get('absent')",),
+}
+STR_FORMS = {
+    "text": ("str($number$)", "str($text$)", 'f"{ $text$ }-{ $number$ }"'),
+    "bool": ("$text$.isdecimal()", "$text$.isnumeric()"),
 }
 LEAVES = {
     "text": ("$word$",),
@@ -254,21 +382,26 @@ LEAVES = {
     "int": ("($any int$)", "($small$)", "int($row$[1])", "len($text$)"),
     "float": ("($any float$)", "float($row$[2])", "float($row$[1])"),
     "bool": ("True", "False", "$text$", "$int$"),
+    "object": ("$loads$($record$)",),
     "none": ("None",),
 }
 FORMS = {
     "text": (
         "$row$[$small$]", "$list$[0]", "$text$.lower()", "$text$.$strip$()", "$text$.$strip$($characters$)",
         "$text$[$bound$:$bound$]", "$character$", "($text$ + $text$)", "($text$ $logic$ $text$)",
+        "$short$.join($list$)", "$short$.join($comprehension$)", "$short$.join(($text$, $text$))",
+        "$text$.replace($separator$, $short$)", "$re.sub$", "ITEMS[$small$]",
     ),
     "list": (
         "$row$", "$row$", "$text$.split($fields$)", "$text$.split()", "$text$.split($separator$)",
         "$text$.split($separator$, $small$)", "$text$.split(maxsplit=$small$)", "$text$.split(None, $int$)",
-        "$list$[$bound$:$bound$]",
+        "$list$[$bound$:$bound$]", "$findall$", "$findall$", "$re.split$", "[$comprehension$]", "[$text$, $text$]",
+        "list($generator$)",
     ),
     "int": (
         "int($row$[1])", "int($number$)", "len($text$)", "len($list$)", "($int$ $sign$ $int$)", "($int$ $sign$ $int$)",
         "(int($int$) * int($int$))", "(int($int$) ** $small$)", "(-$int$)", "(+$bool$)", "($int$ $logic$ $int$)",
+        "$text$.count($separator$)", "$text$.find($separator$)", "$text$.index($short$)", "STATE.limit",
     ),
     "float": (
         "float($row$[2])", "float($number$)", "($float$ $sign$ $number$)", "($number$ $sign$ $float$)", "(-$float$)",
@@ -279,7 +412,9 @@ FORMS = {
         "($text$ == $number$)", "(not $any$)", "($bool$ $logic$ $bool$)", "($bool$ $logic$ $bool$ $logic$ $bool$)",
         "($text$ $in$ $collection$)", "($number$ $in$ $collection$)", "($word$ $in$ $text$)", "($any$ is not None)",
         "($text$[0] $in$ $word$)", "$text$.$affix$($word$)", "$text$.$affix$(($word$, $text$))",
+        "($text$ $in$ WORDS)", "($text$ $in$ ITEMS)", "($text$ $in$ $list$)", "math.isnan($number$)", "$text$.$test$()",
     ),
+    "object": ("$loads$($record$)", "$loads$($record$)", "$object$['inner']", "$object$.get('inner', {})"),
     "none": ("None",),
 }  # fmt: skip
 

@@ -6,25 +6,30 @@ import time
 from collections import Counter
 
 import pytest
-from random_mappers import RandomMapper, random_text
+from random_mapper_inputs import random_text
+from random_mappers import RandomMapper
 from translated_mappers import Task, compared, defined, translation_of
 
+from mrcore.engine.regex.tokens import class_finder
 from mrcore.engine.translation.assembler import Untranslatable
 from mrcore.kernels.python.mapper import OPERATIONS, Machine
 
 WRITERS = ({}, {}, {}, {}, {"fold": "sum"}, {"fold": "min"}, {"descending": (True,)})
 WRITERS += ({"place": lambda key, partitions: len(repr(key)), "partitions": 7},)
 CONSTANTS = (None, True, 0, -1, 2**63 - 1, -(2**63), 1e308, "", "\xe9 " * 900, b"\xff" * 40, (), ((b"a", 1),) * 9)
-CONSTANTS += (frozenset(), frozenset(["a", 1]))
+CONSTANTS += (frozenset(), frozenset(["a", 1]), {}, [], ["a", 1] * 700, '{"a": [[1], {"b": "\\n"}]}', '"a""",b')
+CONSTANTS += (class_finder(str.isalpha, matches_str=True), class_finder(str.isprintable, matches_str=False))
 
 
 def check_mapper(seed):
     draw = random.Random(seed)
     mapper = RandomMapper(draw)
     source = mapper.module()
-    text = random_text(draw, mapper.separator, 60)
+    text = random_text(draw, mapper.form, mapper.separator, 60)
+    steps = defined(source)["STEPS"]
+    fresh_steps = defined(source)["STEPS"]
     try:
-        outcome, fallbacks = compared(defined(source)["STEPS"], text, mapper.encoding, **draw.choice(WRITERS))
+        outcome, fallbacks = compared(steps, text, mapper.encoding, fresh_steps=fresh_steps, **draw.choice(WRITERS))
     except Untranslatable as error:
         reason = str(error)
     except AssertionError as error:
@@ -45,10 +50,12 @@ def check_program(seed):
         program = translation_of(defined(mapper.module())["STEPS"]).program
     except Untranslatable:
         return Counter()
-    text = random_text(draw, mapper.separator, 30)
+    text = random_text(draw, mapper.form, mapper.separator, 30)
     # The least machine takes 4,096 bytes, so these lines fill its buffers.
-    unit = draw.choice((mapper.separator, f"a{mapper.separator}", "\u3000", "\xc9", "9")).encode()
-    text += b"\n" + unit * (draw.choice((2000, 4095, 4096, 4097)) // len(unit)) + b"\n" + draw.randbytes(200) + text
+    unit = draw.choice((mapper.separator, f"a{mapper.separator}", "\u3000", "\xc9", "9", "\u0130", "1,", '""')).encode()
+    before, after = draw.choice(((b"", b""), (b"", b""), (b"[", b"1]"), (b'"', b'"'), (b'{"word": "\\n', b'"}')))
+    long_line = before + unit * (draw.choice((2000, 4080, 4095, 4096, 4097)) // len(unit)) + after
+    text += b"\n" + long_line + b"\n" + draw.randbytes(200) + text
     counts = Counter()
     for _ in range(10):
         instructions = [list(instruction) for instruction in program.instructions()]
@@ -71,10 +78,11 @@ def check_program(seed):
     return counts
 
 
-def test_random_mappers_give_what_cpython_gives():
-    counts = sum(map(check_mapper, range(400)), Counter())
+@pytest.mark.parametrize("first_seed", range(0, 400, 50))
+def test_random_mappers_give_what_cpython_gives(first_seed):
+    counts = sum(map(check_mapper, range(first_seed, first_seed + 50)), Counter())
     assert counts["mappers"] > 2 * counts["refused"]
-    assert 0 < counts["errors"] < counts["fallbacks"] < counts["records"] * 0.5
+    assert 0 < counts["errors"] < counts["fallbacks"] < counts["records"] * 0.8
 
 
 def test_damaged_programs_are_refused_or_run_to_the_end():

@@ -8,7 +8,7 @@ import weakref
 from typing import NamedTuple
 
 from mrcore.engine.operators.user_functions import PythonFunction, UserObject
-from mrcore.engine.translation.chain import Translation, source_of
+from mrcore.engine.translation.chain import Translation
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.codec import TAG_INT, KeyCodec, ValueCodec
 from mrcore.kernels.python.groups import read_stored
@@ -40,7 +40,7 @@ def defined(text, name="<cell>"):
 
 def translation_of(steps):
     operators = [PythonFunction(kind, UserObject(function)) for kind, function in steps]
-    return Translation(operators, [source_of(operator) for operator in operators])
+    return Translation(operators, Translation(operators).sources.found)  # as a task does after the driver
 
 
 def machine_of(steps, memory=LEAST_MEMORY):
@@ -51,7 +51,7 @@ def machine_of(steps, memory=LEAST_MEMORY):
 class Task:
     """Owns a writer as a map task does, but goes on with the next line after an error."""
 
-    def __init__(self, steps, machine=None, encoding=None, descending=(), **writer_options):
+    def __init__(self, steps, machine=None, encoding=None, descending=(), bindings=None, **writer_options):
         self._buffer = SortBuffer(4 << 20, 1, None, kind="values", tag=TAG_INT)
         codecs = KeyCodec("", descending), ValueCodec(pickle.dumps, pickle.loads)
         self._writer = PairWriter(weakref.proxy(self), *codecs, self._buffer, **writer_options)
@@ -60,7 +60,8 @@ class Task:
         if machine is None:
             self.feed = RecordFeed(chain, encoding=encoding)
         else:
-            self.feed = MapperFeed(chain, encoding=encoding, machine=machine, is_current=lambda: True)
+            recheck = bindings.have_same_items if bindings and bindings.may_change_in_fallback else None
+            self.feed = MapperFeed(chain, encoding=encoding, machine=machine, is_current=lambda: True, recheck=recheck)
 
     def spill(self):
         while self._buffer.begin_run():
@@ -83,11 +84,16 @@ class Task:
         return Outcome(self._groups, errors, writer.keys.type, writer.pairs, self.feed.records, self.feed.offset)
 
 
-def compared(steps, text, encoding=None, memory=LEAST_MEMORY, **writer_options):
-    """Checks that the machine changes nothing. Returns the outcome, and the number of records that fell back."""
-    task = Task(steps, machine_of(steps, memory), encoding, **writer_options)
+def compared(steps, text, encoding=None, memory=LEAST_MEMORY, fresh_steps=None, **writer_options):
+    """Checks that the machine changes nothing. Returns the outcome, and the number of records that fell back.
+
+    Functions that have state need a second copy for the run in CPython, ``fresh_steps``.
+    """
+    translation = translation_of(steps)
+    machine = Machine(translation.program.instructions(), translation.program.initial_values, memory)
+    task = Task(steps, machine, encoding, bindings=translation.bindings, **writer_options)
     outcome = task.run(text)
-    expected = Task(steps, None, encoding, **writer_options).run(text)
+    expected = Task(fresh_steps or steps, None, encoding, **writer_options).run(text)
     for name, actual, wanted in zip(Outcome._fields, outcome, expected, strict=True):
         assert actual == wanted, f"{name} differ: {_first_difference(actual, wanted)}"
     return outcome, outcome.records - task.feed.translated

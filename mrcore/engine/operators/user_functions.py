@@ -121,11 +121,13 @@ class FunctionSource(msgspec.Struct, frozen=True, array_like=True):
         text: a module that ends with the function. It is compiled, and never run.
         line_offset: added to a line number in ``text``, it gives the line number in the function's file.
         variables: the names that the file declares ``global`` or ``nonlocal``, and so may rebind while a task runs.
+        place: the names of the function's module and of its code, by which a task finds the source.
     """
 
     text: str
     line_offset: int
     variables: tuple[str, ...]
+    place: tuple[str, str]
 
 
 class MapRowBatches(Operator, msgspec.Struct, frozen=True, array_like=True, tag="row batches"):

@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     from mrcore.engine.scan.row_reader import Reader
     from mrcore.engine.spec import RowSource
     from mrcore.kernels.python.chain import Chain
+    from mrcore.kernels.python.mapper_feed import MapperFeed
+    from mrcore.kernels.python.pairs import ElementFeed
     from mrcore.kernels.python.record_filter import RecordFilter
     from mrcore.kernels.values.columns import Columns
 
@@ -40,7 +42,7 @@ class RowFeed:
         feeding: the native steps.
         source: the source of the rows.
         chain: the Python functions of all steps, for batches that fall back.
-        rest: the Python functions after the native steps.
+        rest: the feed of the functions after the native steps. Only a subclass takes a ``MapperFeed``.
         cell: see :class:`mrcore.kernels.python.pairs.RecordFeed`.
         progress: notified of the rows that the functions have processed.
     """
@@ -50,7 +52,7 @@ class RowFeed:
         feeding: RowFeeding,
         source: RowSource,
         chain: Chain,
-        rest: Chain,
+        rest: ElementFeed | MapperFeed,
         cell: memoryview,
         progress: RecordProgress,
     ) -> None:
@@ -70,8 +72,8 @@ class RowFeed:
         self._program = RowProgram(columns, steps, numbered=True)
         self._names = (*names, None)
         self._all = SteppedElementFeed(chain, progress, cell=cell)
-        self._rest = SteppedElementFeed(rest, progress, cell=cell)
-        self._last = self._all
+        self._rest = rest
+        self._last: ElementFeed | MapperFeed = self._all
         self._filtered_rows = 0
 
     @property
@@ -131,34 +133,47 @@ class RowFeed:
         """Processes the batch that a reader has just read, falling back to Python if the native steps fail."""
         computed = self._computed(columns)
         if computed is None:
-            self._last = self._all
-            rows, starts = reader.rows_at()
-            for name in self._inner:  # Python steps read nested fields from their parent objects
-                for row in rows:
-                    del row[name]
-            self._all.feed(rows, starts)
+            self._fall_back(reader)
             return
         self._filtered_rows += columns.rows
         for output_rows in computed:
             self._filtered_rows -= len(output_rows)
             self._last = self._rest
             positions = reader.places()
-            self._rest.feed(output_rows, [positions[row.pop(None)] for row in output_rows])
+            cast("ElementFeed", self._rest).feed(output_rows, [positions[row.pop(None)] for row in output_rows])
+
+    def _fall_back(self, reader: Reader) -> None:
+        """Runs the batch that a reader has just read through the Python functions of all steps."""
+        self._last = self._all
+        rows, starts = reader.rows_at()
+        for name in self._inner:  # Python steps read nested fields from their parent objects
+            for row in rows:
+                del row[name]
+        self._all.feed(rows, starts)
+
+    def _run_steps(self, columns: Columns) -> Columns | None:
+        """Runs the native steps, and returns their result, or None if the batch must fall back to Python.
+
+        The last column of the result has each row's index in the input batch.
+        """
+        if self._may_have_extra_keys and columns.text(columns.count - 1):
+            return None
+        try:
+            return self._program.run(columns)
+        # Python gives better errors, and needs memory for only one row.
+        except OverflowError, msgspec.DecodeError, BatchTooLargeError:
+            return None
 
     def _computed(self, columns: Columns) -> Iterable[list[dict[Any, Any]]] | None:
         """Runs the native steps, and returns their rows in chunks, or None if the batch must fall back to Python.
 
         Each row has its index in the input batch under the key None.
         """
-        if self._may_have_extra_keys and columns.text(columns.count - 1):
+        if (output := self._run_steps(columns)) is None:
             return None
+        chunk_rows = max(1, VALUES_MAX // len(self._names))
+        chunks = (output.dicts(self._names, first, first + chunk_rows) for first in range(0, output.rows, chunk_rows))
         try:
-            output = self._program.run(columns)
-            chunk_rows = max(1, VALUES_MAX // len(self._names))
-            chunks = (
-                output.dicts(self._names, first, first + chunk_rows) for first in range(0, output.rows, chunk_rows)
-            )
             return list(chunks) if "json" in output.types else chunks  # JSON errors must occur before any row is fed
-        # Python gives better errors, and needs memory for only one row.
-        except OverflowError, msgspec.DecodeError, BatchTooLargeError:
+        except OverflowError, msgspec.DecodeError:
             return None

@@ -14,20 +14,17 @@ import functools
 import re
 import sys
 import warnings
-from typing import Any
+from typing import Any, NamedTuple
 
-from mrcore.engine.regex.syntax import Anchor, Group, Invalid, Leaf, Node, Pattern, Repeat, python_pattern
-from mrcore.kernels.expr.pattern_tokens import MEMBER, REJECTS, MatchFinder, RunFinder, find_with_re
+from mrcore.engine.regex.syntax import Anchor, Group, Invalid, Leaf, Node, Pattern, Repeat, python_pattern, shortest
+from mrcore.kernels.expr.pattern_tokens import MEMBER, REJECTS, MatchFinder, NotRuns, RunFinder, find_with_re
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
 _BOUNDARY = Anchor(r"\b")
-
-
-class _NotRuns(Exception):
-    """Raised when a pattern's tokens are not simply the maximal runs of one character class."""
+_FLAGS = {"a": re.ASCII, "i": re.IGNORECASE, "s": re.DOTALL, "x": re.VERBOSE}  # those that can affect a run
 
 
 class TokenFinder:
@@ -38,41 +35,17 @@ class TokenFinder:
         self._options = (lower, mark_lines, isinstance(compiled.pattern, str))
         self._pattern = _parse(compiled.pattern)
         try:
-            self._find = self._run_finder()
-        except _NotRuns:
+            self._find: Callable[[bytes], bytes] = _run_finder(self._pattern, *self._options).find
+        except NotRuns:
             self._find = self._match_finder()
 
     def find(self, text: bytes) -> bytes:
         """Returns the tokens in a text of complete lines. Each token is followed by LF."""
         try:
             return self._find(text)
-        except _NotRuns:  # a non-ASCII character that no earlier text contained rules out the run finder
+        except NotRuns:  # a non-ASCII character that no earlier text contained rules out the run finder
             self._find = self._match_finder()
         return self._find(text)
-
-    def _run_finder(self) -> Callable[[bytes], bytes]:
-        """Returns a function that finds tokens as runs of one character class, or raises ``_NotRuns``."""
-        if self._pattern is None or len(self._pattern.sets) != 1:
-            raise _NotRuns
-        is_member = self._pattern.sets[0]
-        is_word = self._pattern.is_word
-        nodes, has_boundaries = _unwrap(self._pattern.tree)
-        length_min, length_max = _run_lengths(nodes)
-        if length_max < sys.maxsize and not has_boundaries:  # a longer run has several matches
-            raise _NotRuns
-
-        def classify(character: str) -> int:
-            if not has_boundaries:
-                return MEMBER if is_member(character) else 0
-            # Between word boundaries, the class matches exactly the words that consist only of its members.
-            if is_word(character):
-                return MEMBER if is_member(character) else MEMBER | REJECTS
-            if is_member(character):
-                raise _NotRuns
-            return 0
-
-        lengths = (length_min, length_max) if has_boundaries or length_min > 1 else None
-        return RunFinder(classify, *self._options, lengths).find
 
     def _match_finder(self) -> Callable[[bytes], bytes]:
         """Returns a function that finds tokens with the native backtracker if possible, and otherwise with ``re``."""
@@ -83,6 +56,86 @@ class TokenFinder:
             if search.program():
                 return MatchFinder(search, self._findall, *self._options).find
         return functools.partial(find_with_re, self._findall, *self._options)
+
+
+class CharacterClass(NamedTuple):
+    """A pattern that consists of one character class, for the mapper machine.
+
+    Attributes:
+        finder: its rule, of which LF is never a member.
+        has_newline: whether the class contains LF.
+        is_repeated: whether a match is a whole run of members, and not a single one.
+    """
+
+    finder: RunFinder
+    has_newline: bool
+    is_repeated: bool = True
+
+
+def class_for_findall(compiled: re.Pattern[Any]) -> CharacterClass | None:
+    """Returns a class whose finder gives the result of ``compiled.findall``, or None if there is none.
+
+    The finder fails with ``NotRuns`` at a non-ASCII character that shows the matches to be other than runs.
+    """
+    pattern = _parse_with_flags(compiled)
+    if pattern is None or compiled.groups > 1 or not shortest(pattern.tree):  # findall() also returns empty matches
+        return None
+    try:
+        finder = _run_finder(pattern, 0, False, isinstance(compiled.pattern, str))
+    except NotRuns:
+        return None
+    return CharacterClass(finder, bool(pattern.sets[0]("\n")))
+
+
+def class_for_split(compiled: re.Pattern[Any]) -> CharacterClass | None:
+    r"""Returns the class of a pattern such as ``[,;]`` or ``\W+``, or None for any other kind of pattern."""
+    pattern = _parse_with_flags(compiled)
+    if pattern is None or compiled.groups:
+        return None
+    match _unwrap(pattern.tree):
+        case [Leaf() | Repeat(Leaf(), 1, None, False) as node], False:
+            finder = class_finder(pattern.sets[0], matches_str=isinstance(compiled.pattern, str))
+            return CharacterClass(finder, bool(pattern.sets[0]("\n")), isinstance(node, Repeat))
+    return None
+
+
+def class_finder(is_member: Callable[[str], object], *, matches_str: bool) -> RunFinder:
+    """Returns a finder of the runs of the characters for which a function is true."""
+    return RunFinder(lambda character: MEMBER if is_member(character) else 0, 0, False, matches_str)
+
+
+def _parse_with_flags(compiled: re.Pattern[Any]) -> Pattern | None:
+    """Like :func:`_parse`, but also applies the flags that were given to ``re.compile``."""
+    letters = "".join([letter for letter, flag in _FLAGS.items() if compiled.flags & flag])
+    flags = f"(?{letters})" if letters else ""
+    if compiled.flags & re.LOCALE:
+        return None
+    return _parse((flags if isinstance(compiled.pattern, str) else flags.encode()) + compiled.pattern)
+
+
+def _run_finder(pattern: Pattern | None, lower: int, mark_lines: bool, matches_str: bool) -> RunFinder:
+    """Returns a finder of the runs that a pattern matches. Raises ``NotRuns`` if it matches anything else."""
+    if pattern is None or len(pattern.sets) != 1:
+        raise NotRuns
+    is_member = pattern.sets[0]
+    is_word = pattern.is_word
+    nodes, has_boundaries = _unwrap(pattern.tree)
+    length_min, length_max = _run_lengths(nodes)
+    if length_max < sys.maxsize and not has_boundaries:  # a longer run has several matches
+        raise NotRuns
+
+    def classify(character: str) -> int:
+        if not has_boundaries:
+            return MEMBER if is_member(character) else 0
+        # Between word boundaries, the class matches exactly the words that consist only of its members.
+        if is_word(character):
+            return MEMBER if is_member(character) else MEMBER | REJECTS
+        if is_member(character):
+            raise NotRuns
+        return 0
+
+    lengths = (length_min, length_max) if has_boundaries or length_min > 1 else None
+    return RunFinder(classify, lower, mark_lines, matches_str, lengths)
 
 
 def _parse(source: str | bytes) -> Pattern | None:
@@ -118,14 +171,14 @@ def _run_lengths(nodes: list[Node]) -> tuple[int, int]:
     """Returns the minimum and maximum length of a token that matches a sequence of nodes.
 
     Raises:
-        _NotRuns: a node is neither a single character nor a greedy repetition of one.
+        NotRuns: a node is neither a single character nor a greedy repetition of one.
     """
     length_min = 0
     length_max = 0
     for node in nodes:
         repeat = node if isinstance(node, Repeat) else Repeat(node, 1, 1, is_lazy=False)
         if repeat.is_lazy or not isinstance(repeat.body, Leaf):
-            raise _NotRuns
+            raise NotRuns
         length_min += repeat.least
         length_max += sys.maxsize if repeat.most is None else repeat.most
     return max(length_min, 1), min(length_max, sys.maxsize)

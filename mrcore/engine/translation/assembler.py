@@ -4,11 +4,20 @@ from __future__ import annotations
 
 from typing import Literal, TypeAlias
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
 # Later functions are inlined at each `yield` of an earlier one, so a program could grow exponentially.
 INSTRUCTIONS_MAX = 2000
 REGISTERS_MAX = 4096  # the register machine's limit
+# Each task copies the constants of its program, which must stay small compared with its work and its memory.
+VALUES_MAX = 50_000
+TEXT_MAX = 1_000_000
 
-Kind: TypeAlias = Literal["text", "list", "tuple", "none", "other"]
+Kind: TypeAlias = Literal["text", "texts", "list", "tuple", "iterator", "json", "none", "other"]
+"""``texts`` is a list of text, as ``split()`` returns it, and ``json`` is the whole result of ``json.loads()``."""
+LISTS = ("texts", "list")
 Instruction: TypeAlias = tuple[str, int, int, int, int]
 
 
@@ -19,9 +28,20 @@ class Untranslatable(Exception):
 
     Attributes:
         line: the construct's line number in its file, or 0 if it has none.
+        function: the function that has this line, if the operator's function calls it. Otherwise it is empty.
     """
 
     line = 0
+    function = ""
+
+
+class OtherArguments(Exception):
+    """A supported function is called with arguments that are not supported. The caller knows the function's name."""
+
+
+def too_many_constants() -> Untranslatable:
+    """Returns the error for constants that exceed ``VALUES_MAX`` or ``TEXT_MAX``."""
+    return Untranslatable(f"constants of more than {VALUES_MAX:,} values or {TEXT_MAX:,} characters")
 
 
 class Register:
@@ -37,8 +57,42 @@ class Register:
         self.kind = kind
 
 
-Value: TypeAlias = "Register | tuple[Value, ...]"
+class Static:
+    """A value that the translator tracks itself, such as ``ctx`` or an iterator. A register cannot hold it.
+
+    Attributes:
+        name: what a message calls it.
+    """
+
+    kind: Kind = "other"
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+
+    def load(self, program: Assembler) -> Register:
+        """Returns a register with this value, in subclasses whose values the machine can hold."""
+        raise Untranslatable(f"a use of {self.name}")
+
+
+Value: TypeAlias = "Register | Static | tuple[Value, ...]"
 """The result of an expression. Tuples stay unpacked until a register is needed, so a yielded pair is never built."""
+
+
+def kind_of(value: Value) -> Kind:
+    """Returns the guess at the type of any value."""
+    return "tuple" if isinstance(value, tuple) else value.kind
+
+
+def kind_of_constant(value: object) -> Kind:
+    """Returns the kind of a Python object."""
+    kinds: dict[type, Kind] = {str: "text", bytes: "text", tuple: "tuple", list: "list", type(None): "none"}
+    return kinds.get(type(value), "other")
+
+
+def common_kind(kinds: Iterable[Kind]) -> Kind:
+    """Returns the kind of a value that comes from one of several branches. A branch with None does not count."""
+    distinct_kinds = set(kinds) - {"none"}
+    return distinct_kinds.pop() if len(distinct_kinds) == 1 else "other"
 
 
 class Label:
@@ -54,12 +108,18 @@ class Assembler:
     Attributes:
         initial_values: the initial value of each register.
         record: the register that receives each input record.
+        sets: the collections that are loaded as hash sets, each with its register.
+        advanced: the register of the iterator that each loop, ``next()`` or ``list()`` so far has read from.
     """
 
     def __init__(self) -> None:
         self._code: list[Label | tuple[str, int | Label, int, int, int]] = []
         self.initial_values: list[object] = []
         self.record = self.register("text")
+        self.sets: list[tuple[object, Register]] = []
+        self.advanced: list[Register] = []
+        self._value_count = 0
+        self._text_length = 0
 
     def instructions(self) -> list[Instruction]:
         """Returns the instructions, with indices in place of labels."""
@@ -84,8 +144,14 @@ class Assembler:
 
     def constant(self, value: object) -> Register:
         """Returns a register that holds a constant."""
-        kinds: dict[type, Kind] = {str: "text", bytes: "text", tuple: "tuple", type(None): "none"}
-        return self.register(kinds.get(type(value), "other"), value)
+        return self.register(kind_of_constant(value), value)
+
+    def count_constants(self, value_count: int, text_length: int = 0) -> None:
+        """Adds to the size of the user's constants, and raises Untranslatable if it exceeds the limits."""
+        self._value_count += value_count
+        self._text_length += text_length
+        if self._value_count > VALUES_MAX or self._text_length > TEXT_MAX:
+            raise too_many_constants()
 
     def add(self, operation: str, target: Register | Label | None = None, *operands: Value) -> None:
         """Appends an instruction. ``target`` is its result register or jump label, and it has up to three operands."""
@@ -107,6 +173,8 @@ class Assembler:
         """Returns a single register that holds a value, emitting the code to build it if it is a tuple."""
         if isinstance(value, Register):
             return value
+        if isinstance(value, Static):
+            return value.load(self)
         if not value:
             return self.constant(())
         items = [self.packed(item) for item in value]

@@ -4,27 +4,31 @@ from __future__ import annotations
 
 import ast
 import functools
-from inspect import CO_GENERATOR
-from types import FunctionType, MethodDescriptorType, MethodType
+from types import BuiltinFunctionType, MethodDescriptorType
 from typing import Any, cast
 
 from mrcore.engine.functions.builtins import Builtin
-from mrcore.engine.operators.user_functions import PythonFunction
-from mrcore.engine.translation.assembler import Assembler, Register, Untranslatable
-from mrcore.engine.translation.constants import Constants
-from mrcore.engine.translation.expressions import Expressions, builtin_operation
-from mrcore.engine.translation.sources import find_source, verified_definition
-from mrcore.engine.translation.statements import Body
+from mrcore.engine.operators.user_functions import PythonFunction, unwrap
+from mrcore.engine.translation.assembler import LISTS, Label, Register, Static, Untranslatable, kind_of
+from mrcore.engine.translation.bindings import PARTITIONER, Bindings
+from mrcore.engine.translation.constants import Constant
+from mrcore.engine.translation.expressions import Expressions
+from mrcore.engine.translation.inlining import Inliner, plain_function
+from mrcore.engine.translation.library import is_standard
+from mrcore.engine.translation.sources import Sources
+from mrcore.engine.translation.statements import Body, flatten_value
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.operators import Operator
-    from mrcore.engine.operators.user_functions import FunctionSource
+    from mrcore.engine.operators.pairs import GroupPairs
+    from mrcore.engine.operators.user_functions import FunctionSource, UserObject
     from mrcore.engine.translation.assembler import Value
-    from mrcore.engine.translation.statements import Consumer
+    from mrcore.engine.translation.loops import Consumer
 
+_BUILT_IN = (BuiltinFunctionType, MethodDescriptorType, type)
 _KINDS = ("map", "filter", "flat_map", "key_by", "map_record")
 # The bodies of mrcore's own functions that count(), keys(), join() and others put before a shuffle. A field in braces
 # is an argument of the operator.
@@ -46,7 +50,8 @@ class Translation:
     wherever an earlier one produces an element.
 
     Args:
-        sources: the result of :func:`source_of` in the driver, for each operator.
+        sources: in a task, what the driver's translation has in ``sources.found``. None in the driver.
+        other_code: the result of :func:`other_code_of` for the stage.
         is_counted: whether the shuffle only counts the pairs of each key, and ignores their values.
         is_alone: whether a single operator is translated in isolation, to test if it is translatable by itself.
 
@@ -57,79 +62,84 @@ class Translation:
     def __init__(
         self,
         operators: Sequence[Operator],
-        sources: Sequence[FunctionSource | None],
+        sources: Sequence[FunctionSource] | None = None,
         *,
+        other_code: str = "",
         is_counted: bool = False,
         is_alone: bool = False,
     ) -> None:
-        self.program = Assembler()
-        self.constants = Constants()
+        # The driver never calls setup(), whereas a task has called it by now.
+        setups = [unwrap(operator.setup) for operator in operators if isinstance(operator, PythonFunction)]
+        jobs = [getattr(setup, "__self__", None) for setup in setups if setup is not None and sources is None]
+        self.bindings = Bindings(other_code, jobs)
+        self.sources = Sources(sources)
+        self._inliner = Inliner(self.bindings, self.sources)
+        self.program = self._inliner.program
         self._is_counted = is_counted
         consume: Consumer = (lambda element: None) if is_alone else self._emit
-        for operator, source in reversed(list(zip(operators, sources, strict=True))):
-            consume = functools.partial(self._apply, operator, source, consume)
+        for operator in reversed(operators):
+            consume = functools.partial(self._apply, _checked(operator), consume)
         try:
             consume(self.program.register() if is_alone else self.program.record)
         except RecursionError:
             raise Untranslatable("code that is nested too deeply") from None
         self.program.add("END")
 
-    def _apply(self, operator: Operator, source: FunctionSource | None, consume: Consumer, element: Value) -> None:
+    def _apply(self, operator: PythonFunction | Builtin, consume: Consumer, element: Value) -> None:
         """Emits the code of one operator, and through ``consume`` the code of all later operators."""
-        assert isinstance(operator, PythonFunction | Builtin)
         key = element
         if operator.method == "map_values":
             key, element = self._key_and_value(element)
 
         def take_result(result: Value) -> None:
+            # The next operator would read it before this one's list is complete.
+            if operator.kind in ("flat_map", "map_record") and _has_kind(result, ("iterator",)):
+                raise Untranslatable("an iterator as an element")
             if operator.kind == "key_by":
                 consume((result, element))
             else:
                 consume((key, result) if operator.method == "map_values" else result)
 
-        if source is not None:
-            self._call(_function_of(operator), source, operator.kind, take_result, element)
+        if isinstance(operator, Builtin):  # it has no source, so translate an equivalent Python body
+            body = _OWN_FUNCTIONS[operator.name].format(*operator.arguments)
+            definition = cast("ast.FunctionDef", ast.parse(f"def function(element): {body}").body[0])
+            scope = Expressions(self._inliner, None, ("element", "key", "value"), Constant)
+            Body(definition, scope, operator.kind, take_result).translate({"element": element}, element)
+        else:
+            self._call(_function_of(operator), operator.kind, take_result, element)
+
+    def _call(self, called: Any, kind: str, consume: Consumer, element: Value) -> None:
+        """Emits the call of an operator's function: the user's, or one such as ``str.split`` or ``json.loads``."""
+        program = self.program
+        library = self._inliner.library
+        arguments = [element, Static("ctx")] if kind == "map_record" else [element]
+        if (function := plain_function(called)) is not None and not is_standard(function):
+            callee = Constant(called, function.__name__)
+            self._inliner.call_of(callee, arguments, {}, None).emit(kind, consume, element)
             return
-        # A built-in function has no source, so translate an equivalent Python body.
-        definition = ast.parse(f"def function(element): {_equivalent_of(operator)}").body[0]
-        assert isinstance(definition, ast.FunctionDef)
-        scope = Expressions(self.program, self.constants, ("element", "key", "value"), lambda _: _function_of(operator))
-        Body(definition, scope, operator.kind, take_result).translate("element", element)
-
-    def _call(self, called: object, source: FunctionSource, kind: str, consume: Consumer, element: Value) -> None:
-        """Emits the inlined body of the user function ``called``, with ``element`` as its argument.
-
-        Parameters other than ``self``, the element and ``ctx`` must have defaults, which become constants.
-        """
-        function = _plain_function(called)
-        code = function.__code__
-        definition = verified_definition(source, code)
-        look_up = functools.partial(self.constants.look_up, function, variables=source.variables)
-        scope = Expressions(self.program, self.constants, (*code.co_varnames, *code.co_cellvars), look_up)
-
-        # The arguments are `self` if it is a method, the element, and `ctx` if it is the map of a class.
-        parameters = code.co_varnames[: code.co_argcount]
-        element_index = 0 if called is function else 1
-        passed_count = element_index + (2 if kind == "map_record" else 1)
-        defaults = dict(zip(reversed(parameters[passed_count:]), reversed(function.__defaults__ or ()), strict=False))
-        keyword_names = code.co_varnames[code.co_argcount :][: code.co_kwonlyargcount]
-        defaults |= {name: value for name, value in (function.__kwdefaults__ or {}).items() if name in keyword_names}
-        if len(parameters) + len(keyword_names) != passed_count + len(defaults):
-            raise Untranslatable("parameters that do not name each argument, such as *args")
-        scope.hidden = [*parameters[:element_index], *parameters[element_index + 1 : passed_count]]
-        scope.defaults = defaults
-        body = Body(definition, scope, kind, consume, is_generator=bool(code.co_flags & CO_GENERATOR))
-        try:
-            body.translate(parameters[element_index], element)
-        except Untranslatable as error:
-            error.line = error.line or (scope.line or definition.lineno) + source.line_offset
-            raise
+        name = function.__name__ if function else called.__name__ if isinstance(called, _BUILT_IN) else ""
+        translation = library.function_of(Constant(called, name))
+        if translation is None:
+            what = "a library function outside the subset" if name else f"a {type(called).__name__} object"
+            raise Untranslatable(f"it is {what}" if name else f"it is {what}, and not a plain function")
+        result = library.call(translation, name, arguments, {})
+        if kind == "filter":
+            rejected = Label()
+            program.add("IF_FALSE", rejected, result)
+            consume(element)
+            program.place(rejected)
+        elif kind in ("flat_map", "map_record"):
+            flatten_value(program, result, consume)
+        else:
+            consume(result)
 
     def _emit(self, pair: Value) -> None:
         """Emits the instruction that passes the chain's final (key, value) pair to the shuffle."""
+        if isinstance(pair, Static):
+            pair = self.program.packed(pair)
         if isinstance(pair, Register) and pair.kind in ("tuple", "other", "none"):
             pair = self._key_and_value(self.program.compute("AS_TUPLE", pair))
-        elif isinstance(pair, Register) and pair.kind == "list":  # the result of split(), which may have two items
+        elif isinstance(pair, Register) and pair.kind in LISTS:  # such as the result of split(), with two items
             pair = self._key_and_value(pair)
         if not isinstance(pair, tuple) or len(pair) != 2:
             raise Untranslatable("a result that is not a (key, value) pair")
@@ -138,10 +148,10 @@ class Translation:
             value = self.program.constant(1)
         # Emit first, because the instruction limit bounds the tuples that _has_kind() traverses.
         self.program.add("EMIT", None, key, value)
-        if _has_kind(key, "list") or _has_kind(value, "list"):
+        if _has_kind((key, value), LISTS):
             raise Untranslatable("a list as a key or a value")
-        if _has_kind(key, "none"):
-            raise Untranslatable("None as a key")
+        if _has_kind((key, value), ("json",)):
+            raise Untranslatable("the whole result of json.loads() as a key or a value")
 
     def _key_and_value(self, pair: Value) -> tuple[Value, Value]:
         """Returns the two items of a pair, emitting the code to unpack it if necessary."""
@@ -152,50 +162,39 @@ class Translation:
         return program.compute("ITEM", items, program.constant(0)), program.compute("ITEM", items, program.constant(1))
 
 
-def source_of(operator: Operator) -> FunctionSource | None:
-    """Returns the source of an operator's function, or None for a built-in function, which needs none.
+def other_code_of(reducer: GroupPairs, partitioner: UserObject | None) -> str:
+    """Names the user's code that a map task runs besides its mapper. Returns an empty string if there is none."""
+    if partitioner is not None:
+        return PARTITIONER
+    aggregate = reducer.aggregate.function.value if isinstance(reducer.aggregate, PythonFunction) else None
+    if reducer.combine is None and (aggregate is None or getattr(aggregate, "native", None)):
+        return ""
+    from mrcore.engine.aggregates.function_aggregates import Reduce
+    from mrcore.engine.python.sum_detection import is_addition, is_group_sum
 
-    Raises:
-        Untranslatable: the machine has no such operator, or the function has no source.
-    """
+    if type(aggregate) is Reduce:
+        function = aggregate.function
+        is_known = function is min or function is max or is_addition(function)
+    else:
+        is_known = is_group_sum(unwrap(reducer.combine))
+    return "" if is_known else "the combiner"
+
+
+def _checked(operator: Operator) -> PythonFunction | Builtin:
+    """Returns the operator. Raises Untranslatable if the machine has no such operator."""
     if isinstance(operator, Builtin) and operator.name in _OWN_FUNCTIONS:
-        return None
-    if not isinstance(operator, PythonFunction) or operator.kind not in _KINDS:
-        raise Untranslatable("this kind of step always runs in Python")
-    if operator.called_by not in ("", "map_values"):
-        raise Untranslatable("this kind of step always runs in Python")
-    return None if _equivalent_of(operator) else find_source(_plain_function(_function_of(operator)))
+        return operator
+    if isinstance(operator, PythonFunction) and operator.kind in _KINDS and operator.called_by in ("", "map_values"):
+        return operator
+    raise Untranslatable("this kind of step always runs in Python")
 
 
-def _function_of(operator: Operator) -> Any:
+def _function_of(operator: PythonFunction) -> Any:
     """Returns the user function of an operator, without the wrapper that ``map_values`` adds."""
-    function = cast("PythonFunction", operator).function.value
+    function = operator.function.value
     return function.function if operator.method == "map_values" else function
 
 
-def _plain_function(called: object) -> FunctionType:
-    """Returns the Python function of a function or bound method. Raises Untranslatable for other callables."""
-    function = called.__func__ if type(called) is MethodType else called
-    if type(function) is not FunctionType:
-        raise Untranslatable(f"it is a {type(function).__name__} object, and not a plain function")
-    return function
-
-
-def _equivalent_of(operator: PythonFunction | Builtin) -> str:
-    """Returns a translatable body that is equivalent to a built-in such as ``str.split``, or an empty string."""
-    if isinstance(operator, Builtin):
-        return _OWN_FUNCTIONS[operator.name].format(*operator.arguments)
-    function = _function_of(operator)
-    if operator.kind == "map_record":
-        return ""
-    if builtin_operation(function):
-        return f"return {function.__name__}(element)"
-    if type(function) is MethodDescriptorType and function.__objclass__ in (str, bytes):
-        # The startswith() call is a type check: it falls back to CPython unless the element has the method's type.
-        return f"element.startswith({function.__objclass__()!r}); return element.{function.__name__}()"
-    return ""
-
-
-def _has_kind(value: Value, kind: str) -> bool:
-    """Returns whether a value, or any item nested in it, is a register of the given kind."""
-    return any(_has_kind(item, kind) for item in value) if isinstance(value, tuple) else value.kind == kind
+def _has_kind(value: Value, kinds: Sequence[str]) -> bool:
+    """Returns whether a value, or any item nested in it, has one of the given kinds."""
+    return any(_has_kind(item, kinds) for item in value) if isinstance(value, tuple) else kind_of(value) in kinds

@@ -1,91 +1,69 @@
-"""Resolves the global and closure variables of a function, and checks that their values are constants."""
+"""Values that are known during translation, and the check that the register machine can hold them."""
 
 from __future__ import annotations
 
 import math
-from types import ModuleType
-from typing import Any, cast
+from typing import Any
 
-from mrcore.engine.translation.assembler import Untranslatable
-from mrcore.engine.udf.function_parts import cell_content
+from mrcore.engine.translation.assembler import Static, Untranslatable, kind_of_constant
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
-    from types import FunctionType
+    from mrcore.engine.translation.assembler import Assembler, Register, Value
 
-# Each task copies the constants of its program, which must stay small compared with its work and its memory.
-VALUES_MAX = 50_000
-TEXT_MAX = 1_000_000
-DEPTH_MAX = 8
+DEPTH_MAX = 8  # of nested tuples
+COLLECTIONS = (tuple, list, set, frozenset)
 
-_UNDEFINED = object()
+SET_UP_LATER = object()
+"""In the driver, stands for an attribute that a job's ``setup`` will assign. The driver assumes that it is suitable."""
 
 
-class Constants:
-    """The constants of one program. It records their bindings, so that a task can detect a reassignment.
+class Constant(Static):
+    """A literal, or any object that a function reads from outside. It is checked only if the machine needs it."""
 
-    Attributes:
-        names: the global and closure variables that the program reads.
-    """
+    def __init__(self, value: Any, name: str = "a literal") -> None:
+        super().__init__(name)
+        self.value = value
+        self.kind = kind_of_constant(value)
 
-    def __init__(self) -> None:
-        self._bindings: list[tuple[Callable[[], object], object]] = []
-        self.names: list[str] = []
-        self._value_count = 0
-        self._text_length = 0
+    def load(self, program: Assembler) -> Register:
+        """Returns a register with the value. Raises Untranslatable if it is too large, or of an unsupported type."""
+        if self.value is SET_UP_LATER:
+            return program.register()
+        if type(self.value) is set or type(self.value) is frozenset:
+            return self.load_as_set(program)
+        self._check(program, self.value, 0)
+        return program.constant(self.value)
 
-    def look_up(self, function: FunctionType, name: str, variables: Collection[str]) -> object:
-        """Returns the value of a name in a function's closure, globals or built-ins.
+    def load_as_set(self, program: Assembler) -> Register:
+        """Returns a register with the items of a collection as a hash set, which all its uses share."""
+        for members, register in program.sets:
+            if members is self.value:
+                return register
+        for member in self.value:
+            self._check(program, member, DEPTH_MAX)  # at the maximum depth, only scalars are accepted
+        register = program.constant(frozenset(self.value))
+        program.sets.append((self.value, register))
+        return register
 
-        Args:
-            variables: the names declared ``global`` or ``nonlocal`` in the function's file, which are not constants.
-        """
-        if name in variables:
-            raise Untranslatable(f"{name}, which a function declares global or nonlocal")
-        cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
-        if name in cells:
-            return self._bind(name, lambda: cell_content(cells[name], _UNDEFINED))
-        builtins = cast("Any", function).__builtins__  # which some type stubs lack
-        if type(function.__globals__) is not dict or type(builtins) is not dict:
-            raise Untranslatable(f"{name}, whose namespace is not a plain dict")
-        return self._bind(name, lambda: function.__globals__.get(name, builtins.get(name, _UNDEFINED)))
-
-    def attribute(self, owner: object, name: str) -> object:
-        """Returns a global of a module, such as ``string.punctuation``."""
-        if type(owner) is not ModuleType:
-            raise Untranslatable(f"the attribute {name}")
-        return self._bind(name, lambda: vars(owner).get(name, _UNDEFINED))
-
-    def are_unchanged(self) -> bool:
-        """Returns whether every name is still bound to the object that it had during translation."""
-        return all(read() is value for read, value in self._bindings)
-
-    def check(self, value: object, name: str, depth: int = 0) -> None:
-        """Raises Untranslatable if a value is mutable, too large, or of a type that the machine cannot hold.
+    def _check(self, program: Assembler, value: Any, depth: int) -> None:
+        """Raises Untranslatable unless the machine can hold the value, or an item of it that is ``depth`` levels deep.
 
         Types must match exactly, because a subclass may override any operation.
         """
-        self._value_count += 1
-        if type(value) is str or type(value) is bytes:
-            self._text_length += len(value)
-        if self._value_count > VALUES_MAX or self._text_length > TEXT_MAX:
-            raise Untranslatable(f"constants of more than {VALUES_MAX:,} values or {TEXT_MAX:,} characters")
-        if type(value) is tuple and depth < DEPTH_MAX:
+        program.count_constants(1, len(value) if type(value) is str or type(value) is bytes else 0)
+        if (type(value) is tuple and depth < DEPTH_MAX) or (type(value) is list and not depth):
             for item in value:
-                self.check(item, name, depth + 1)
+                self._check(program, item, depth + 1)
         elif fault := _fault_of(value):
-            raise Untranslatable(f"{name}, which {'holds' if depth else 'is'} {fault}")
+            raise Untranslatable(f"{self.name}, which {'holds' if depth else 'is'} {fault}")
 
-    def _bind(self, name: str, read: Callable[[], object]) -> object:
-        """Returns the value that ``read`` gives for a name, and records it for :meth:`are_unchanged`."""
-        value = read()
-        if value is _UNDEFINED:
-            raise Untranslatable(f"{name}, which is not defined")
-        if not callable(value):
-            self.names.append(name)
-        self._bindings.append((read, value))
-        return value
+
+def known_value(value: Value, purpose: str) -> Any:
+    """Returns the object of a constant. Raises Untranslatable for a value that is computed for each record."""
+    if not isinstance(value, Constant):
+        raise Untranslatable(f"a value that is not constant as {purpose}")
+    return value.value
 
 
 def _fault_of(value: object) -> str:
@@ -97,7 +75,5 @@ def _fault_of(value: object) -> str:
         return "" if -(2**63) <= value < 2**63 else "an int of more than 64 bits"
     if type(value) is float:
         return "NaN" if math.isnan(value) else ""
-    if type(value) is set or type(value) is list:
-        return f"a mutable {type(value).__name__}: use a {'frozenset' if type(value) is set else 'tuple'}"
     is_scalar = value is None or type(value) is bool or type(value) is bytes
     return "" if is_scalar else f"a value of type {type(value).__name__}"

@@ -1,23 +1,35 @@
 """Translates the expressions of one function.
 
-No supported expression has a side effect, and any error makes the whole record fall back to CPython. The order of
-evaluation therefore does not matter, as long as the program evaluates everything that CPython would.
+No supported expression has a side effect other than advancing an iterator, and any error makes the whole record fall
+back to CPython. The program may therefore evaluate more than CPython would, but never less.
 """
 
 from __future__ import annotations
 
 import ast
-from types import BuiltinFunctionType
+import functools
+import sys
 
-from mrcore.engine.translation.assembler import Label, Register, Untranslatable
-from mrcore.engine.translation.constants import DEPTH_MAX
+from mrcore.engine.translation.assembler import LISTS, Label, Register, Static, Untranslatable, common_kind, kind_of
+from mrcore.engine.translation.constants import COLLECTIONS, SET_UP_LATER, Constant, known_value
+from mrcore.engine.translation.library import is_supported_builtin
+from mrcore.engine.translation.loops import (
+    ListIterator,
+    as_list,
+    build_iterator,
+    build_list,
+    item_kind_of,
+    iterable,
+    write_loop,
+)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator
+    from collections.abc import Callable, Collection, Iterator, Sequence
 
-    from mrcore.engine.translation.assembler import Assembler, Value
-    from mrcore.engine.translation.constants import Constants
+    from mrcore.engine.translation.assembler import Value
+    from mrcore.engine.translation.inlining import Call, Inliner
+    from mrcore.engine.translation.loops import Consumer
 
 _ARITHMETIC: dict[type, str] = {
     ast.Add: "ADD",
@@ -42,25 +54,25 @@ _COMPARISONS: dict[type, tuple[str, bool, bool]] = {
     ast.Is: ("EQUAL", False, True),  # only with None
     ast.IsNot: ("EQUAL", False, False),
 }
-_METHODS = ("split", "strip", "lstrip", "rstrip", "lower", "startswith", "endswith")
+_STR = "".__class__  # the program may have replaced the built-in name
+_DATA_TYPES = (*COLLECTIONS, dict, str, bytes, int, float, type(None))
 _CONSTRUCTS: dict[type, str] = {
     ast.BinOp: "a bitwise or matrix operator",
     ast.UnaryOp: "a bitwise operator",
-    ast.JoinedStr: "an f-string",
-    ast.IfExp: "a conditional expression",
+    ast.FormattedValue: "an f-string with a format or a conversion",
+    ast.TemplateStr: "a t-string",
     ast.NamedExpr: "an assignment expression",
     ast.Lambda: "a lambda",
-    ast.List: "a list",
-    ast.Set: "a set",
     ast.Dict: "a dict",
     ast.Starred: "a starred expression",
-    ast.ListComp: "a list comprehension that is not the result of flat_map",
     ast.SetComp: "a set comprehension",
     ast.DictComp: "a dict comprehension",
-    ast.GeneratorExp: "a generator expression",
-    ast.YieldFrom: "yield from",
+    ast.GeneratorExp: "this use of a generator expression",
+    ast.YieldFrom: "yield from inside an expression",
     ast.Yield: "a yield without a value, or inside an expression",
     ast.For: "for with else",
+    ast.Try: "try with finally",
+    ast.TryStar: "except*",
     ast.Delete: "del",
     ast.FunctionDef: "a nested function",
     ast.ClassDef: "a nested class",
@@ -79,28 +91,25 @@ class Expressions:
     """Translates expressions in the scope of one function.
 
     Args:
+        call: the call of that function, or None for a built-in function of mrcore's.
         local_names: all local variables of the function, whether assigned yet or not.
         look_up: returns the value of any other name.
 
     Attributes:
         assigned: the local variables that have a value on every path to the current statement.
-        hidden: the parameters that the function must not use: ``self`` and ``ctx``.
-        defaults: the parameters that always have their default value.
-        literals: the value of each variable whose only assignment is a literal.
         line: the line number of the construct that is being translated.
     """
 
     def __init__(
-        self, program: Assembler, constants: Constants, local_names: Collection[str], look_up: Callable[[str], object]
+        self, inliner: Inliner, call: Call | None, local_names: Collection[str], look_up: Callable[[str], Constant]
     ) -> None:
-        self.program = program
-        self.constants = constants
+        self.program = inliner.program
+        self.bindings = inliner.bindings
+        self._inliner = inliner
+        self._call = call
         self.local_names = set(local_names)
         self._look_up = look_up
         self.assigned: dict[str, Value] = {}
-        self.hidden: list[str] = []
-        self.defaults: dict[str, object] = {}
-        self.literals: dict[str, object] = {}
         self.line = 0
 
     def value(self, node: ast.expr) -> Value:
@@ -110,20 +119,36 @@ class Expressions:
         match node:
             case ast.Name(name) if name in self.assigned:
                 return self.assigned[name]
-            case ast.Name() | ast.Attribute() | ast.Constant():
-                return program.constant(self._checked_constant(node))
-            case ast.UnaryOp(ast.USub(), ast.Constant(int() | float())):
-                return program.constant(self._checked_constant(node))
+            case ast.Name(name) if name in self.local_names:
+                raise Untranslatable(f"{name}, which may be unassigned")
+            case ast.Name(name):
+                return self._look_up(name)
+            case ast.Constant(literal):
+                return Constant(literal)
+            case ast.UnaryOp(ast.USub(), ast.Constant(int() | float() as number)):
+                return Constant(-number)
+            case ast.Attribute(owner, name):
+                return self._attribute(self.value(owner), name)
             case ast.Tuple(items):
                 return tuple([self.value(item) for item in items])
-            case ast.Call(ast.Attribute(receiver, method)) if method in _METHODS:
-                return self._method(self.register(receiver), method, node)
+            case ast.List(items):
+                return self._list([self.value(item) for item in items])
+            case ast.Set(items):
+                return self._set([self.value(item) for item in items])
+            case ast.Dict([], []):  # as in record.get("user", {})
+                return program.constant({})
+            case ast.ListComp():
+                return build_list(program, functools.partial(self.comprehension, node))
+            case ast.JoinedStr(parts):
+                return program.compute("JOIN", Constant(""), tuple([self.value(part) for part in parts]), kind="text")
+            case ast.FormattedValue(operand, -1, None):
+                return self.call(Constant(_STR, "str"), [self.value(operand)])
             case ast.Call():
-                return self._call(node)
+                return self._result(self.start_call(node))
             case ast.Subscript(container, index):
                 return self._subscript(self.value(container), index)
             case ast.BinOp(left, operator, right) if type(operator) in _ARITHMETIC:
-                return self._arithmetic(_ARITHMETIC[type(operator)], self.register(left), self.register(right))
+                return self._arithmetic(_ARITHMETIC[type(operator)], self.value(left), self.value(right))
             case ast.UnaryOp(ast.Not(), operand):
                 return program.compute("NOT", self.value(operand))
             case ast.UnaryOp(ast.USub() | ast.UAdd() as sign, operand):
@@ -131,6 +156,8 @@ class Expressions:
                 return program.compute("MULTIPLY", self.value(operand), program.constant(factor))
             case ast.BoolOp(operator, operands):
                 return self._short_circuit(map(self.register, operands), stop_if=isinstance(operator, ast.Or))
+            case ast.IfExp():
+                return self._conditional(node)
             case ast.Compare():
                 comparisons = (
                     result if holds else program.compute("NOT", result)
@@ -161,6 +188,23 @@ class Expressions:
             case _:
                 self.program.add("IF_TRUE" if when else "IF_FALSE", label, self.value(condition))
 
+    def _conditional(self, node: ast.IfExp) -> Register:
+        """Emits ``body if test else orelse``."""
+        program = self.program
+        result = program.register()
+        otherwise = Label()
+        done = Label()
+        self.branch(node.test, otherwise, when=False)
+        if_true = self.value(node.body)
+        program.add("MOVE", result, if_true)
+        program.add("JUMP", done)
+        program.place(otherwise)
+        if_false = self.value(node.orelse)
+        program.add("MOVE", result, if_false)
+        program.place(done)
+        result.kind = common_kind([kind_of(if_true), kind_of(if_false)])
+        return result
+
     def _short_circuit(self, operands: Iterator[Register], *, stop_if: bool) -> Register:
         """Emits an ``and`` or ``or``: the result is the first operand whose truth is ``stop_if``, or else the last.
 
@@ -187,131 +231,210 @@ class Expressions:
             if isinstance(operator, ast.Is | ast.IsNot) and not (isinstance(node, ast.Constant) and node.value is None):
                 raise Untranslatable("is, other than with None")
             right = self._collection(node) if operation == "IN" else self.register(node)
-            if {left.kind, right.kind} & {"list", "tuple"} and right.kind != "none":
+            compared_kinds = {left.kind} if operation == "IN" else {left.kind, right.kind}
+            if compared_kinds & {*LISTS, "tuple"} and right.kind != "none":
                 raise Untranslatable("a comparison with a list or a tuple")
+            if operation == "IN" and node is not chain.comparators[-1]:  # `right` may have become a set
+                raise Untranslatable("a chain of comparisons that goes on after in")
             operands = (right, left) if is_reversed else (left, right)
             yield self.program.compute(operation, *operands), holds
             left = right
 
     def _collection(self, node: ast.expr) -> Register:
         """Returns the register for the right operand of ``in``. A constant collection becomes a hash set."""
-        if isinstance(node, ast.Tuple | ast.List | ast.Set):
-            members: object = tuple([self._constant(item) for item in node.elts])
-        elif isinstance(node, ast.Attribute) or (isinstance(node, ast.Name) and node.id not in self.assigned):
-            members = self._constant(node)
-        else:
-            return self.register(node)
-        if type(members) is not tuple and type(members) is not frozenset:
-            return self.register(node)
-        name = _name_of(node) or "a collection"
-        for member in members:
-            self.constants.check(member, name, DEPTH_MAX)  # at the maximum depth, only scalars are accepted
-        return self.program.constant(frozenset(members))
+        members = self.value(node)
+        if isinstance(members, tuple) and (literal := _constant_items(members)) is not None:
+            members = Constant(literal, "a collection")
+        if isinstance(members, Constant) and type(members.value) in COLLECTIONS:
+            return members.load_as_set(self.program)
+        return self.program.packed(members)
 
-    def _arithmetic(self, operation: str, left: Register, right: Register) -> Register:
+    def _arithmetic(self, operation: str, left: Value, right: Value) -> Value:
         """Emits a binary arithmetic operation. Raises Untranslatable for operand types that it does not support."""
-        kinds = {left.kind, right.kind}
-        if kinds & {"list", "tuple"}:
+        kinds = {kind_of(left), kind_of(right)}
+        if kinds & {*LISTS, "tuple"}:
             raise Untranslatable("arithmetic on a list or a tuple")
         if "text" in kinds and operation != "ADD":
             raise Untranslatable("an operator other than + on text")
+        match left, right:
+            case Constant(value=first), Constant(value=second) if type(first) is type(second) is str:
+                self.program.count_constants(1, len(first) + len(second))
+                return Constant(first + second, "a sum of texts")  # such as string.punctuation + string.digits
         return self.program.compute(operation, left, right, kind="text" if "text" in kinds else "other")
+
+    def _attribute(self, owner: Value, name: str) -> Constant:
+        """Returns an attribute of a module, a class or an object such as ``self``."""
+        if not isinstance(owner, Constant):
+            self.program.packed(owner)  # refuses ctx by its name
+            raise Untranslatable(f"the attribute {name}")
+        return self.bindings.attribute(owner, name)
 
     def _subscript(self, container: Value, index: ast.expr) -> Value:
         """Emits an index or slice operation, and returns its value. A constant index into a tuple needs no code."""
         program = self.program
         match index:
-            case ast.Constant(int(position)) if isinstance(container, tuple) and position < len(container):
-                return container[position]
+            case ast.Constant(int(position)):
+                if isinstance(container, tuple) and position < len(container):
+                    return container[position]
             case ast.Slice(start, stop, None):
                 sequence = program.packed(container)
                 bounds = [program.constant(None) if bound is None else self.value(bound) for bound in (start, stop)]
                 return program.compute("SLICE", sequence, *bounds, kind=sequence.kind)
             case ast.Slice():
                 raise Untranslatable("a slice with a step")
+            case _ if isinstance(container, Constant) and container.value is SET_UP_LATER:
+                raise Untranslatable(f"a lookup in {container.name}, which may be a dict")
         sequence = program.packed(container)
-        return program.compute("ITEM", sequence, self.value(index), kind="text" if sequence.kind == "list" else "other")
+        return program.compute("ITEM", sequence, self.value(index), kind=item_kind_of(sequence))
 
-    def _method(self, text: Register, method: str, call: ast.Call) -> Register:
-        """Emits a call of a supported str or bytes method, and returns its result register."""
+    # ---- lists
+
+    def _list(self, items: Sequence[Value]) -> Value:
+        """Returns the value of a list display."""
+        if (literal := _constant_items(items)) is not None:
+            return Constant(list(literal), "a list")
+        result = as_list(self.program, tuple(items))
+        result.kind = "texts" if all(kind_of(item) == "text" for item in items) else "list"
+        return result
+
+    def _set(self, members: Sequence[Value]) -> Constant:
+        """Returns the value of a set display, whose members must be constants."""
+        literal = tuple([known_value(member, "a member of a set") for member in members])
+        for member in members:
+            self.program.packed(member)  # checks it, before its hash could run code of the user's
+        if any(type(member) in COLLECTIONS for member in literal):
+            raise Untranslatable("a set of collections")
+        return Constant(frozenset(literal), "a set")
+
+    def comprehension(self, node: ast.ListComp | ast.GeneratorExp, consume: Consumer) -> None:
+        """Emits a comprehension as nested loops, which pass each element to ``consume``."""
         program = self.program
-        match method, call.args, call.keywords:
-            case "split", positional, keywords if len(positional) <= 2:
-                arguments = dict(zip(("sep", "maxsplit"), positional, strict=False))
-                if all(keyword.arg in ("sep", "maxsplit") and keyword.arg not in arguments for keyword in keywords):
-                    arguments |= {str(keyword.arg): keyword.value for keyword in keywords}
-                    separator = self.value(arguments["sep"]) if "sep" in arguments else program.constant(None)
-                    limit = self.value(arguments["maxsplit"]) if "maxsplit" in arguments else program.constant(-1)
-                    return program.compute("SPLIT", text, separator, limit, kind="list")
-            case "strip" | "lstrip" | "rstrip", [] | [_], []:
-                characters = self._checked_constant(call.args[0]) if call.args else None
-                operands = program.constant(characters), program.constant(_bitmap_of(characters))
-                return program.compute(method.upper(), text, *operands, kind="text")
-            case "lower", [], []:
-                return program.compute("LOWER", text, kind="text")
-            case "startswith", [prefix], []:
-                return program.compute("STARTS_WITH", text, self.value(prefix))
-            case "endswith", [suffix], []:
-                return program.compute("ENDS_WITH", text, self.value(suffix))
-        raise Untranslatable(f"these arguments of {method}()")
+        clauses = node.generators
+        if any(clause.is_async for clause in clauses):
+            raise Untranslatable("async for")
 
-    def _call(self, call: ast.Call) -> Register:
-        """Emits a call of the built-in ``int``, ``float`` or ``len``. Raises Untranslatable for any other call."""
-        name = _name_of(call.func)
-        if name not in ("int", "float", "len"):
-            if isinstance(call.func, ast.Attribute) and not name:
-                self.value(call.func.value)  # so that an unsupported construct in the receiver is reported first
-                name = call.func.attr
+        def write_clause(depth: int, items: Value) -> None:
+            target = clauses[depth].target
+
+            def write_body(next_item: Label) -> None:
+                bind(target, item)
+                for condition in clauses[depth].ifs:
+                    self.branch(condition, next_item, when=False)
+                if depth + 1 == len(clauses):
+                    consume(self.value(node.elt))
+                else:
+                    write_clause(depth + 1, self.value(clauses[depth + 1].iter))
+
+            name = target.id if isinstance(target, ast.Name) else ""
+            item = variables[name] if name else program.register()
+            write_loop(program, iterable(program, items), item, write_body, is_item_kept=name in self.assigned)
+
+        def bind(target: ast.expr, value: Value) -> None:
+            if not isinstance(target, ast.Name):
+                for part, item in self.unpacked(target, value):
+                    bind(part, item)
+                return
+            variable = variables[target.id]
+            self.assigned[target.id] = variable
+            if value is not variable:
+                program.add("MOVE", variable, value)
+                variable.kind = kind_of(value)
+
+        first_items = self.value(clauses[0].iter)  # the only part that the comprehension's variables do not shadow
+        targets = [part for clause in clauses for part in ast.walk(clause.target)]
+        variables = {target.id: program.register() for target in targets if isinstance(target, ast.Name)}
+        outer_scope = self.local_names, self.assigned
+        self.local_names = self.local_names | variables.keys()
+        self.assigned = {name: value for name, value in self.assigned.items() if name not in variables}
+        write_clause(0, first_items)
+        self.local_names, self.assigned = outer_scope
+
+    def unpacked(self, target: ast.expr, value: Value) -> Iterator[tuple[ast.expr, Value]]:
+        """Lazily emits the unpacking of a sequence. Yields each target of a tuple or list of targets with its item."""
+        if not isinstance(target, ast.Tuple | ast.List):
+            raise Untranslatable("an assignment to an attribute or an item")
+        program = self.program
+        count = len(target.elts)
+        has_star = any(isinstance(part, ast.Starred) for part in target.elts)
+        if isinstance(value, tuple) and len(value) == count and not has_star:
+            yield from zip(target.elts, value, strict=True)
+            return
+        sequence = as_list(program, value) if isinstance(value, ListIterator) else program.packed(value)
+        if sequence.kind == "text":
+            raise Untranslatable("unpacking of text")
+        item_kind = item_kind_of(sequence)
+        bounds = (count - 1, sys.maxsize) if has_star else (count, count)
+        items = program.compute("UNPACK", sequence, *map(program.constant, bounds))
+        index = 0
+        for part in target.elts:
+            if isinstance(part, ast.Starred):
+                start = index
+                index += 1 - count  # the targets after the star count from the end
+                rest = program.compute("SLICE", items, *map(program.constant, (start, index or None)))
+                rest.kind = "texts" if item_kind == "text" else "list"
+                yield part.value, rest
+            else:
+                yield part, program.compute("ITEM", items, program.constant(index), kind=item_kind)
+                index += 1
+
+    # ---- calls
+
+    def start_call(self, node: ast.Call) -> Call | Value:
+        """Emits the arguments of a call, and the call itself unless the function is the user's.
+
+        Returns the result, or the call of the user's function, which the caller emits as it needs the result.
+        """
+        library = self._inliner.library
+        name = _name_of(node.func) or (node.func.attr if isinstance(node.func, ast.Attribute) else "")
+        translation = None
+        callee: Value | None = None
+        if isinstance(node.func, ast.Attribute):
+            receiver = self.value(node.func.value)
+            self.line = node.lineno
+            translation = library.method_of(receiver, node.func.attr, name)
+            if translation is None and isinstance(receiver, Constant) and type(receiver.value) not in _DATA_TYPES:
+                callee = self.bindings.attribute(receiver, node.func.attr)
+        else:
+            callee = self.value(node.func)
+        if isinstance(callee, Constant):
+            callee = Constant(callee.value, name or callee.name)
+            translation = library.function_of(callee)
+        is_helper = isinstance(callee, Constant) and self._inliner.is_helper(callee.value, self._call)
+        if translation is None and not is_helper:
+            if is_supported_builtin(name):
+                raise Untranslatable(f"{name}, which is not the built-in")
             raise Untranslatable(f"a call of {name}()" if name else "a call")
-        operation = builtin_operation(None if name in self.local_names else self._look_up(name))
-        if not operation:
-            raise Untranslatable(f"{name}, which is not the built-in")
-        if len(call.args) != 1 or call.keywords:
-            raise Untranslatable(f"these arguments of {name}()")
-        return self.program.compute(operation, self.value(call.args[0]))
+        # These functions read a generator expression at once, before any variable in it can change.
+        evaluate = self.value if translation is None else self.iterator_or_value
+        arguments = [evaluate(argument) for argument in node.args]
+        keywords = {keyword.arg or "": self.value(keyword.value) for keyword in node.keywords}
+        self.line = node.lineno
+        if translation is not None:
+            return library.call(translation, name, arguments, keywords)
+        assert isinstance(callee, Constant)
+        return self._inliner.call_of(callee, arguments, keywords, self._call)
 
-    def _checked_constant(self, node: ast.expr) -> object:
-        """Evaluates a constant expression, and checks that the register machine can hold its value."""
-        value = self._constant(node)
-        self.constants.check(value, _name_of(node) or "a literal")
-        return value
+    def call(self, callee: Constant, arguments: Sequence[Value]) -> Value:
+        """Emits the call of a function that :class:`Library` translates, and returns its result."""
+        library = self._inliner.library
+        translation = library.function_of(callee)
+        assert translation is not None
+        return library.call(translation, callee.name, arguments, {})
 
-    def _constant(self, node: ast.expr) -> object:
-        """Evaluates an expression of literals, defaults and non-local names now, or raises Untranslatable."""
-        match node:
-            case ast.Constant(value):
-                return value
-            case ast.UnaryOp(ast.USub(), ast.Constant(int() | float() as number)):
-                return -number
-            case ast.BinOp(left, ast.Add(), right):  # such as string.punctuation + string.digits
-                match self._checked_constant(left), self._checked_constant(right):
-                    case str(first), str(second):
-                        return first + second
-            case ast.Tuple(items):
-                return tuple([self._constant(item) for item in items])
-            case ast.Name(name) if name in self.assigned and name in self.literals:
-                return self.literals[name]
-            case ast.Attribute(owner, name):
-                return self.constants.attribute(self._constant(owner), name)
-            case ast.Name(name) if name not in self.local_names:
-                return self._look_up(name)
-            case ast.Name(name) if name not in self.assigned:
-                if name in self.defaults:
-                    return self.defaults[name]
-                raise Untranslatable(f"a use of {name}" if name in self.hidden else f"{name}, which may be unassigned")
-        raise Untranslatable(f"{_name_of(node) or 'an expression'}, where a constant is needed")
+    def iterator_or_value(self, node: ast.expr) -> Value:
+        """Like :meth:`value`, but accepts a generator expression. Its variables must not change before it is read."""
+        if isinstance(node, ast.GeneratorExp):
+            return build_iterator(self.program, "a generator expression", functools.partial(self.comprehension, node))
+        return self.value(node)
+
+    def _result(self, started: Call | Value) -> Value:
+        return started if isinstance(started, Register | Static | tuple) else started.result()
 
 
-def builtin_operation(function: object) -> str:
-    """Returns the machine operation for the built-in ``int``, ``float`` or ``len``, or else an empty string.
-
-    It avoids looking up those names, because the user's program may have replaced them in ``builtins``.
-    """
-    if type(function) is BuiltinFunctionType and (function.__module__, function.__name__) == ("builtins", "len"):
-        return "LENGTH"
-    if function is (0).__class__:
-        return "TO_INT"
-    return "TO_FLOAT" if function is (0.0).__class__ else ""
+def _constant_items(items: Sequence[Value]) -> tuple[object, ...] | None:
+    """Returns the objects of a display's items if all are constants, and None if any is computed for each record."""
+    constants = [item.value for item in items if isinstance(item, Constant) and item.value is not SET_UP_LATER]
+    return tuple(constants) if len(constants) == len(items) else None
 
 
 def _name_of(node: ast.expr) -> str:
@@ -319,18 +442,3 @@ def _name_of(node: ast.expr) -> str:
     if isinstance(node, ast.Attribute) and (owner := _name_of(node.value)):
         return f"{owner}.{node.attr}"
     return node.id if isinstance(node, ast.Name) else ""
-
-
-def _bitmap_of(characters: object) -> bytes:
-    """Returns a bitmap of the code points in a str, or of the values in bytes.
-
-    For other types it returns empty bytes, because the machine checks the type itself.
-    """
-    if not isinstance(characters, str | bytes):
-        return b""
-    points = list(map(ord, characters)) if isinstance(characters, str) else list(characters)
-    # Covering all of ASCII makes the branch of the machine's bounds check predictable.
-    bitmap = bytearray(max([0x7F, *points]) // 8 + 1)
-    for point in points:
-        bitmap[point // 8] |= 1 << point % 8
-    return bytes(bitmap)

@@ -20,7 +20,12 @@ from typing import TypeAlias
 from mrcore.engine.operators.user_functions import FunctionSource
 from mrcore.engine.translation.assembler import Untranslatable
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
 Definition: TypeAlias = ast.FunctionDef | ast.Lambda
+_Source: TypeAlias = tuple[str, int, tuple[str, ...]]  # the fields of a FunctionSource that depend only on the file
 
 _CHANGED = "its source does not match its code, perhaps after an edit"
 _NOT_STANDALONE = "its code depends on where it is defined, as a private name such as __weight does in a class"
@@ -28,7 +33,38 @@ _BEHAVIOUR_FLAGS = 0x3AF  # the bits of co_flags that affect behaviour; the othe
 _DECLARATION = r"(?m)(?:^|[:;])[ \t]*(?:global|nonlocal)[ \t]+((?:[\w, \t]|\\\n)+)"
 
 
-def find_source(function: FunctionType) -> FunctionSource:
+class Sources:
+    """The sources of the functions of one program.
+
+    Args:
+        sent: in a task, the sources that the driver has found. None in the driver, which reads the functions' files.
+
+    Attributes:
+        found: in the driver, the sources that it must send.
+    """
+
+    def __init__(self, sent: Sequence[FunctionSource] | None) -> None:
+        self._sent = sent
+        self.found: list[FunctionSource] = []
+
+    def definition_of(self, function: FunctionType) -> tuple[FunctionSource, Definition]:
+        """Returns a function's source and syntax tree. Raises Untranslatable unless they compile to its code."""
+        code = function.__code__
+        candidates = self._sent
+        if candidates is None:
+            candidates = [FunctionSource(*_find_source(function), _place_of(function))]
+            self.found += [source for source in candidates if source not in self.found]
+        for source in candidates:
+            if source.place == _place_of(function) and (definition := _definition_of(source.text, code)) is not None:
+                return source, definition
+        raise Untranslatable(_CHANGED)
+
+
+def _place_of(function: FunctionType) -> tuple[str, str]:
+    return str(function.__globals__.get("__name__")), function.__code__.co_name
+
+
+def _find_source(function: FunctionType) -> _Source:
     """Returns a function's verified source, from its file or (for notebooks and job files) from ``linecache``."""
     path = function.__code__.co_filename
     lines: list[str] = []
@@ -45,16 +81,8 @@ def find_source(function: FunctionType) -> FunctionSource:
     return source
 
 
-def verified_definition(source: FunctionSource, code: CodeType) -> Definition:
-    """Returns a function's syntax tree. Raises Untranslatable unless it compiles to ``code`` in this process."""
-    definition = _definition_of(source.text, code)
-    if definition is None:
-        raise Untranslatable(_CHANGED)
-    return definition
-
-
 @functools.lru_cache(maxsize=64)
-def _source_in(text: str, code: CodeType) -> FunctionSource | None:
+def _source_in(text: str, code: CodeType) -> _Source | None:
     """Returns the standalone source of the definition in ``text`` that compiles to ``code``, or None."""
     text = text.replace("\r\n", "\n").replace("\r", "\n")  # as the parser does
     module = _parse(text)
@@ -70,7 +98,7 @@ def _source_in(text: str, code: CodeType) -> FunctionSource | None:
         for candidate in candidates:
             standalone = f"{imports}\n{_enclosed(candidate, lines, code.co_freevars)}\n"
             if (definition := _definition_of(standalone, code)) is not None:
-                return FunctionSource(standalone, candidate.lineno - definition.lineno, variables)
+                return standalone, candidate.lineno - definition.lineno, variables
     return None
 
 

@@ -3,31 +3,35 @@
 from __future__ import annotations
 
 import ast
-import sys
-from collections.abc import Callable
-from typing import TypeAlias
 
-from mrcore.engine.translation.assembler import Label, Register, Untranslatable, Value
+from mrcore.engine.translation.assembler import Label, Register, Static, Untranslatable, kind_of
 from mrcore.engine.translation.expressions import unsupported
+from mrcore.engine.translation.loops import Range, iterable, write_loop
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
+    from mrcore.engine.translation.assembler import Assembler, Value
     from mrcore.engine.translation.expressions import Expressions
+    from mrcore.engine.translation.loops import Consumer
     from mrcore.engine.translation.sources import Definition
 
-Consumer: TypeAlias = Callable[[Value], None]
-"""A callback that emits the code to process one element."""
+# Code that consists of these, and reads no name, has no effect outside its own call.
+_HARMLESS_NODES = (
+    *(ast.Pass, ast.Continue, ast.Break, ast.Return, ast.Raise, ast.Assign, ast.Expr, ast.Yield),
+    *(ast.Constant, ast.Tuple, ast.List, ast.UnaryOp, ast.USub, ast.Name, ast.expr_context),
+)
 
 
 class Body:
     """Translates one call of a function.
 
     Args:
-        kind: the kind of the function's operator; see :data:`mrcore.kernels.python.chain.STEPS`.
+        kind: the kind of the function's operator; see :data:`mrcore.kernels.python.chain.STEPS`. A function that
+            another one calls is a ``map``, or a ``flat_map`` if the caller passes on the elements of its result.
         consume: emits the code that processes the result. For ``flat_map`` and a class's ``map``, it receives each
-            element of the result. For ``filter``, it receives the argument if that passes.
+            element of the result. For ``filter``, it receives the element if that passes.
     """
 
     def __init__(
@@ -45,33 +49,36 @@ class Body:
             node.id for node in nodes if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)
         ]
         self._variables: dict[str, Register] = {}
-        self._loops: list[Label] = []  # the target of `continue` for each enclosing loop
+        self._loops: list[tuple[Label, Label]] = []  # the targets of `continue` and `break` for each enclosing loop
         self._accepted = Label()  # the jump target for an element that a filter accepts
         self._end = Label()
 
-    def translate(self, parameter: str, argument: Value) -> None:
-        """Emits the function's body, with ``argument`` bound to ``parameter``."""
+    def translate(self, arguments: Mapping[str, Value], element: Value) -> None:
+        """Emits the function's body, with a value for each parameter. Only a filter needs the ``element``."""
         if self._is_generator and not self._is_flat:
             raise Untranslatable(f"a generator in {self._kind}()")
-        for name in self._assignment_targets:
-            self._scope.defaults.pop(name, None)
-        if parameter in self._assignment_targets:
-            self._assignment_targets.append(parameter)  # the call assigns it too
-            self._assign(ast.Name(parameter, ast.Store()), argument)
-        else:
-            self._scope.assigned[parameter] = argument
+        for parameter, argument in arguments.items():
+            if parameter in self._assignment_targets:
+                self._assignment_targets.append(parameter)  # the call assigns it too
+                self._assign(ast.Name(parameter, ast.Store()), argument)
+            else:
+                self._scope.assigned[parameter] = argument
         if isinstance(self._definition, ast.Lambda):
             self._return(self._definition.body)
         elif self._block(self._definition.body):
             self._return(None)
         if self._kind == "filter":
             self._program.place(self._accepted)
-            self._consume(argument)
+            self._consume(element)
         self._program.place(self._end)
 
     def _block(self, statements: Sequence[ast.stmt]) -> bool:
-        """Emits a block, and returns whether control can reach its end. Unreachable statements are skipped."""
-        return all(self._statement(statement) for statement in statements)
+        """Emits a block, and returns whether control can reach its end."""
+        for index, statement in enumerate(statements):
+            if not self._statement(statement):
+                self._skip(statements[index + 1 :])  # CPython can still get there from an `except` block
+                return False
+        return True
 
     def _statement(self, statement: ast.stmt) -> bool:
         """Emits one statement, and returns whether control can continue to the next."""
@@ -82,20 +89,37 @@ class Body:
                 pass
             case ast.Expr(ast.Yield(ast.expr() as element)):
                 self._consume(scope.value(element))
+            case ast.Expr(ast.YieldFrom(elements)):
+                self._flatten(elements)
             case ast.Expr(expression):
                 scope.value(expression)
             case ast.Assign(targets, value):
                 self._assignment(targets, value)
             case ast.AnnAssign(target, _, ast.expr() as value):
                 self._assignment([target], value)
-            case ast.AugAssign(target, operator, value):
+            case ast.AugAssign(ast.Name() as target, operator, value):
+                scope.bindings.has_update = True
                 self._assignment([target], ast.copy_location(ast.BinOp(target, operator, value), statement))
+            case ast.AugAssign():
+                raise Untranslatable("an assignment to an attribute or an item")
             case ast.If():
                 return self._if(statement)
             case ast.For(target, items, body, []):
-                self._for(target, scope.value(items), lambda: self._block(body))
-            case ast.Continue():
-                self._program.add("JUMP", self._loops[-1])
+                self._for(target, scope.value(items), body)
+            case ast.Try(body, handlers, orelse, []):
+                # An error makes the record fall back, and then CPython runs the handler.
+                self._skip([part for handler in handlers for part in handler.body])
+                self._skip([ast.Expr(handler.type) for handler in handlers if handler.type and _has_call(handler.type)])
+                return self._block([*body, *orelse])
+            case ast.Assert(condition, message):
+                self._fall_back_unless(condition)
+                self._skip([ast.Expr(message)] if message else [])
+            case ast.Raise():
+                self._skip([statement])
+                self._program.add("FALL_BACK")
+                return False
+            case ast.Continue() | ast.Break():
+                self._program.add("JUMP", self._loops[-1][isinstance(statement, ast.Break)])
                 return False
             case ast.Return(None | ast.Constant(None)):
                 self._return(None)
@@ -107,13 +131,17 @@ class Body:
                 raise unsupported(statement)
         return True
 
+    def _skip(self, statements: Sequence[ast.stmt]) -> None:
+        """Leaves code to the records that fall back. Unless it is plainly harmless, it counts as changing anything."""
+        for node in [node for statement in statements for node in ast.walk(statement)]:
+            if not isinstance(node, _HARMLESS_NODES) or (isinstance(node, ast.Name) and isinstance(node.ctx, ast.Load)):
+                self._scope.bindings.skipped_count += 1
+                return
+
     # ---- assignments
 
     def _assignment(self, targets: Sequence[ast.expr], expression: ast.expr) -> None:
         """Emits an assignment of one expression to one or more targets."""
-        match targets, expression:
-            case [ast.Name(name)], ast.Constant(literal) if self._assignment_targets.count(name) == 1:
-                self._scope.literals[name] = literal
         # Registers numbered from here on are temporaries of this statement.
         first_new = len(self._program.initial_values)
         value = self._scope.value(expression)
@@ -131,7 +159,9 @@ class Body:
         """
         if isinstance(value, tuple):
             return tuple([self._snapshot(item, first_new) for item in value])
-        return value if value.number >= first_new else self._program.compute("MOVE", value, kind=value.kind)
+        if isinstance(value, Static) or value.number >= first_new:
+            return value
+        return self._program.compute("MOVE", value, kind=value.kind)
 
     def _assign(self, target: ast.expr, value: Value, *, is_temporary: bool = False) -> None:
         """Emits the store of a value to a variable or a tuple of targets.
@@ -139,11 +169,16 @@ class Body:
         Args:
             is_temporary: whether nothing else reads the value, so that it can be computed directly into the target.
         """
-        if isinstance(target, ast.Tuple | ast.List):
-            self._unpack(target.elts, value)
-            return
         if not isinstance(target, ast.Name):
-            raise Untranslatable("an assignment to an attribute or an item")
+            first_new = len(self._program.initial_values)
+            for part, item in self._scope.unpacked(target, value):
+                self._assign(part, item, is_temporary=isinstance(item, Register) and item.number >= first_new)
+            return
+        if target.id not in self._scope.local_names:
+            raise Untranslatable(f"an assignment to {target.id}, which is not local")
+        if isinstance(value, Static) and self._assignment_targets.count(target.id) == 1:
+            self._scope.assigned[target.id] = value  # the variable can never hold anything else
+            return
         source = self._program.packed(value)
         variable = self._variable(target.id)
         variable.kind = source.kind
@@ -154,39 +189,10 @@ class Body:
 
     def _variable(self, name: str) -> Register:
         """Returns the register of a variable that is being assigned."""
-        if name not in self._scope.local_names:
-            raise Untranslatable(f"an assignment to {name}, which is not local")
         if name not in self._variables:
             self._variables[name] = self._program.register()
         self._scope.assigned[name] = self._variables[name]
         return self._variables[name]
-
-    def _unpack(self, targets: Sequence[ast.expr], value: Value) -> None:
-        """Emits the unpacking of a sequence into targets, one of which may be starred."""
-        program = self._program
-        count = len(targets)
-        has_star = any(isinstance(target, ast.Starred) for target in targets)
-        if isinstance(value, tuple) and len(value) == count and not has_star:
-            for target, part in zip(targets, value, strict=True):
-                self._assign(target, part)
-            return
-        sequence = program.packed(value)
-        if sequence.kind == "text":
-            raise Untranslatable("unpacking of text")
-        is_split = sequence.kind == "list"
-        bounds = (count - 1, sys.maxsize) if has_star else (count, count)
-        items = program.compute("UNPACK", sequence, *map(program.constant, bounds))
-        index = 0
-        for target in targets:
-            if isinstance(target, ast.Starred):
-                start = index
-                index += 1 - count  # the targets after the star count from the end
-                rest = program.compute("SLICE", items, *map(program.constant, (start, index or None)), kind="list")
-                self._assign(target.value, rest, is_temporary=True)
-            else:
-                item = program.compute("ITEM", items, program.constant(index), kind="text" if is_split else "other")
-                self._assign(target, item, is_temporary=True)
-                index += 1
 
     # ---- control flow
 
@@ -212,37 +218,31 @@ class Body:
             scope.assigned = {name: value for name, value in scope.assigned.items() if name in after_body}
         return body_continues or else_continues
 
-    def _for(self, target: ast.expr, items: Value, write_body: Callable[[], object]) -> None:
-        """Emits a loop that binds the variable ``target`` to each item. ``write_body`` emits the body."""
-        if not isinstance(target, ast.Name):
-            raise Untranslatable("unpacking in a for loop")
-        assigned_before = dict(self._scope.assigned)
-        self._loop(items, self._variable(target.id), write_body, is_item_kept=target.id in assigned_before)
-        self._scope.assigned = assigned_before  # the body may not have run
+    def _fall_back_unless(self, condition: ast.expr) -> None:
+        holds = Label()
+        self._scope.branch(condition, holds, when=True)
+        self._program.add("FALL_BACK")
+        self._program.place(holds)
 
-    def _loop(self, items: Value, item: Register, write_body: Callable[[], object], *, is_item_kept: bool) -> None:
-        """Emits a loop with its test at the bottom, so that each iteration has one instruction of overhead.
-
-        Args:
-            is_item_kept: the code after the loop may read the last item.
-        """
+    def _for(self, target: ast.expr, items: Value, body: Sequence[ast.stmt]) -> None:
+        """Emits a loop that binds ``target`` to each item."""
         program = self._program
-        if isinstance(items, tuple) or items.kind not in ("list", "other"):
-            raise Untranslatable("a loop over something other than the result of split()")
-        start = program.position
-        body = Label(is_used=True)
-        test = Label()
-        rest = program.compute("MOVE", items)
-        program.add("JUMP", test)
-        program.place(body)
-        item.kind = "text"
-        self._loops.append(test)
-        write_body()
-        self._loops.pop()
-        program.place(test)
-        program.add("NEXT", body, rest, item)
-        if not is_item_kept:
-            program.fuse_loop(start)
+        assigned_before = dict(self._scope.assigned)
+        items = iterable(program, items)
+        name = target.id if isinstance(target, ast.Name) and target.id in self._scope.local_names else ""
+        item = self._variable(name) if name else program.register()
+        after = Label()
+
+        def write_body(next_item: Label) -> None:
+            if not name:
+                self._assign(target, item)
+            self._loops.append((next_item, after))
+            self._block(body)
+            self._loops.pop()
+
+        write_loop(program, items, item, write_body, is_item_kept=name in assigned_before)
+        program.place(after)
+        self._scope.assigned = assigned_before  # the body may not have run
 
     # ---- results
 
@@ -255,8 +255,8 @@ class Body:
                 program.add("JUMP", self._accepted)
                 return
         elif not self._is_flat:
-            # A new register holds None.
-            self._consume(program.register() if result is None else self._scope.value(result))
+            # A new register holds None. The variables of a generator expression cannot change after the return.
+            self._consume(program.register("none") if result is None else self._scope.iterator_or_value(result))
         elif result is not None:
             self._flatten(result)
         elif not self._is_generator:
@@ -264,42 +264,50 @@ class Body:
         program.add("JUMP", self._end)
 
     def _flatten(self, result: ast.expr) -> None:
-        """Emits code that passes each element of a flat map's result to the consumer."""
+        """Emits code that passes each element of a flat map's result, or of a ``yield from``, to the consumer.
+
+        No list is built where that can be avoided. The consumer belongs to a later operator, or only collects the
+        elements, so it neither stops early nor changes this function's variables.
+        """
         scope = self._scope
         match result:
             case ast.List(elements) | ast.Tuple([] as elements):
                 for element in elements:
                     self._consume(scope.value(element))
-            case ast.ListComp(element, clauses) | ast.GeneratorExp(element, clauses):
-                self._comprehension(element, clauses)
-            case ast.Tuple():
-                raise Untranslatable("a tuple as the result: yield it, or return a list")
+            case ast.ListComp() | ast.GeneratorExp():
+                scope.comprehension(result, self._consume)
+            case ast.IfExp(condition, if_true, if_false):
+                otherwise = Label()
+                done = Label()
+                scope.branch(condition, otherwise, when=False)
+                self._flatten(if_true)
+                self._program.add("JUMP", done)
+                self._program.place(otherwise)
+                self._flatten(if_false)
+                self._program.place(done)
+            case ast.Constant(None):
+                self._program.add("FALL_BACK")
+            case ast.Call():
+                started = scope.start_call(result)
+                if isinstance(started, Register | Static | tuple):
+                    flatten_value(self._program, started, self._consume)
+                else:
+                    started.emit("flat_map", self._consume)
             case _:
-                item = self._program.register()
-                self._loop(scope.value(result), item, lambda: self._consume(item), is_item_kept=False)
+                flatten_value(self._program, scope.value(result), self._consume)
 
-    def _comprehension(self, element: ast.expr, clauses: Sequence[ast.comprehension]) -> None:
-        """Emits a returned comprehension as nested loops.
 
-        The function ends after them, so the loop variables may share registers with the function's own variables.
-        """
-        scope = self._scope
+def flatten_value(program: Assembler, result: Value, consume: Consumer) -> None:
+    """Emits code that passes each element of a list or an iterator to ``consume``.
 
-        def write_body(depth: int) -> None:
-            for condition in clauses[depth].ifs:
-                scope.branch(condition, self._loops[-1], when=False)
-            if depth + 1 == len(clauses):
-                self._consume(scope.value(element))
-            else:
-                inner = clauses[depth + 1]
-                self._for(inner.target, scope.value(inner.iter), lambda: write_body(depth + 1))
+    A tuple falls back to CPython, because the interpreted chain has its own rules for a tuple as a result.
+    """
+    if kind_of(result) == "tuple":
+        raise Untranslatable("a tuple as the result: yield it, or return a list")
+    items = iterable(program, result) if kind_of(result) == "text" or isinstance(result, Range) else result
+    item = program.register()
+    write_loop(program, items, item, lambda next_item: consume(item), is_item_kept=False)
 
-        if any(clause.is_async for clause in clauses):
-            raise Untranslatable("async for")
-        items = scope.value(clauses[0].iter)  # the only part that the comprehension's variables do not shadow
-        names = {clause.target.id for clause in clauses if isinstance(clause.target, ast.Name)}
-        outer_names = scope.local_names
-        scope.local_names = outer_names | names
-        scope.assigned = {name: value for name, value in scope.assigned.items() if name not in names}
-        self._for(clauses[0].target, items, lambda: write_body(0))
-        scope.local_names = outer_names
+
+def _has_call(node: ast.expr) -> bool:
+    return any(isinstance(part, ast.Call) for part in ast.walk(node))

@@ -4,6 +4,8 @@ from typing import Any
 MEMBER: int
 REJECTS: int
 
+class NotRuns(Exception): ...
+
 class RunFinder:
     def __init__(
         self,
@@ -13,6 +15,9 @@ class RunFinder:
         matches_str: bool,
         lengths: tuple[int, int] | None = None,
     ) -> None: ...
+    def check(self) -> None: ...
+    @property
+    def rule_address(self) -> int: ...
     def find(self, text: bytes) -> bytes: ...
 
 class MatchFinder:

@@ -51,6 +51,10 @@ cdef enum:
     BUDGET_FACTOR = 16
 
 
+class NotRuns(Exception):
+    """Raised when a pattern's tokens are not simply the maximal runs of one character class."""
+
+
 cdef class RunFinder:
     """Finds the maximal runs of a character class; see ``csrc/text/mr_runs.h``.
 
@@ -80,6 +84,16 @@ cdef class RunFinder:
             self.rule.is_filtered = True
             self.rule.length_min, self.rule.length_max = lengths
         if not mr_runs_prepare(&self.rule):
+            raise self.error
+
+    @property
+    def rule_address(self):
+        """The address of the kernel's ``mr_runs_rule``, which is valid as long as this object."""
+        return <size_t>&self.rule
+
+    def check(self):
+        """Raises the last exception of ``classify`` unless it is NotRuns, for a caller that runs the kernel itself."""
+        if self.error is not None and not isinstance(self.error, NotRuns):
             raise self.error
 
     def find(self, bytes text not None):

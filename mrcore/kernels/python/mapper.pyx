@@ -3,6 +3,7 @@ cimport cython
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.string cimport memcpy, memset
 
+from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.base.memory cimport Pages
 
 OPERATIONS = tuple([mr_mapper_operation_names[number].decode() for number in range(MR_MAPPER_OPERATION_COUNT)])
@@ -31,8 +32,8 @@ cdef class Machine:
 
     Args:
         instructions: tuples of a name from :data:`OPERATIONS` and four operands.
-        initial_values: the initial register values: None, numbers, text, tuples of these, and frozensets without
-            tuples.
+        initial_values: the initial register values: None, numbers, text, tuples and lists of these, frozensets without
+            tuples, the empty dict, and patterns as a :class:`mrcore.kernels.expr.pattern_tokens.RunFinder`.
         memory: the task's memory budget in bytes, which determines ``record_bytes_max``.
 
     Raises:
@@ -42,6 +43,7 @@ cdef class Machine:
     def __cinit__(self, list instructions not None, list initial_values not None, size_t memory):
         global lower_cache, space_bitmap
         self.blocks = []
+        self.finders = []
         self.load_code(instructions, len(initial_values))
         self.state.registers = self.load_all(tuple(initial_values), 0)
 
@@ -50,7 +52,9 @@ cdef class Machine:
             space_bitmap = find_spaces()
         self.load_text(space_bitmap, &self.state.spaces)
         self.state.lower = lower_case_of
+        self.state.lower_text = write_lower_case
         self.state.lower_cache = <uint32_t *>lower_cache.address
+        self.state.cpu_path = dispatch()
 
         # Allow for a few copies of the longest record, one field per 2 of its bytes, and one pair per 4.
         self.record_bytes_max = min(max(memory // RECORD_SHARE, <size_t>RECORD_BYTES_MIN), <size_t>RECORD_BYTES_MAX)
@@ -117,14 +121,16 @@ cdef class Machine:
         elif type(constant) is bytes:
             value.type = MR_MAPPER_BYTES
             self.load_text(constant, value)
-        elif type(constant) is tuple and depth < DEPTH_MAX:
-            value.type = MR_MAPPER_TUPLE
-            value.items = self.load_all(constant, depth + 1)
+        elif (type(constant) is tuple or type(constant) is list) and depth < DEPTH_MAX:
+            value.type = MR_MAPPER_TUPLE if type(constant) is tuple else MR_MAPPER_LIST
+            value.items = self.load_all(tuple(constant), depth + 1)
             value.size = len(constant)
         elif type(constant) is frozenset and depth == 0:
             self.load_set(constant, value)
+        elif type(constant) is dict and not constant:
+            value.type = MR_MAPPER_OBJECT
         else:
-            raise ValueError(f"a translated mapper cannot have this constant of type {type(constant).__name__}")
+            self.load_pattern(constant, value)
         return 0
 
     cdef int load_text(self, bytes text, mr_mapper_value *value) except -1:
@@ -143,13 +149,30 @@ cdef class Machine:
         cdef mr_mapper_value loaded
         cdef object slots_min = max(2 * len(members), min(16 * len(members), SPARSE_SLOTS - 1))
         value.type = MR_MAPPER_SET
-        value.size = 1 << slots_min.bit_length()
+        value.size = 1 << slots_min.bit_length() if members else 0
         slots = <mr_mapper_value *>self.allocate(value.size * sizeof(mr_mapper_value))
         value.items = <mr_mapper_value *>memset(slots, 0, value.size * sizeof(mr_mapper_value))
         for member in members:
             self.load(member, &loaded, 1)
             if not mr_mapper_set_add(slots, value.size, &loaded):
                 raise ValueError("a translated mapper cannot have a set of tuples as a constant")
+        return 0
+
+    cdef int load_pattern(self, object finder, mr_mapper_value *value) except -1:
+        """Points ``value`` at the rule of a ``RunFinder``. Raises ValueError for any other object."""
+        from mrcore.kernels.expr.pattern_tokens import RunFinder  # most mappers have no pattern
+
+        if type(finder) is not RunFinder:
+            raise ValueError(f"a translated mapper cannot have this constant of type {type(finder).__name__}")
+        self.finders.append(finder)
+        value.type = MR_MAPPER_PATTERN
+        value.rule = <const void *><size_t>finder.rule_address
+        return 0
+
+    cdef int raise_callback_error(self) except -1:
+        """Raises the exception that has made a record fall back, such as Ctrl-C while a character was classified."""
+        for finder in self.finders:
+            finder.check()
         return 0
 
 
@@ -178,3 +201,16 @@ cdef uint32_t lower_case_of(uint32_t point) noexcept:
     except (ValueError, MemoryError):
         pass  # the record falls back to Python
     return MR_MAPPER_UNUSUAL_CASE
+
+
+cdef ptrdiff_t write_lower_case(const uint8_t *text, size_t size, uint8_t *out, size_t room) noexcept:
+    """Writes the lower case of a str, as the machine's ``mr_mapper_lower_text_fn`` callback."""
+    cdef bytes lowered
+    try:
+        lowered = (<const char *>text)[:size].decode().lower().encode()
+    except (ValueError, MemoryError):
+        return -1
+    if <size_t>len(lowered) > room:
+        return -1
+    memcpy(out, <const char *>lowered, len(lowered))
+    return len(lowered)

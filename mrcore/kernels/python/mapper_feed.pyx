@@ -1,4 +1,4 @@
-"""Runs text records on the native mapper machine, falling back to the Python functions for those it declines.
+"""Runs lines or a text column on the native mapper machine, falling back to Python for the records that it declines.
 
 Records are queued, then copied to the machine and validated as UTF-8 together. The writer receives the same pairs in
 the same order as it would from the Python chain alone. It therefore samples, spills and calls combiners at the same
@@ -8,19 +8,21 @@ cimport cython
 from cpython.exc cimport PyErr_CheckSignals
 from libc.string cimport memcpy
 
-from mrcore.kernels.base._c cimport int64_t, uint8_t
+from mrcore.kernels.base._c cimport MR_TYPE_STRING, int64_t, mr_column, mr_string, uint8_t, uint32_t
 from mrcore.kernels.base.cpu cimport dispatch
 from mrcore.kernels.python.adder cimport FloatAdder
 from mrcore.kernels.python.chain cimport Chain
 from mrcore.kernels.python.codec cimport KeyCodec
 from mrcore.kernels.python.mapper cimport (
     MR_MAPPER_BYTES, MR_MAPPER_FIRST_KEY, MR_MAPPER_NONE, MR_MAPPER_NUMBER, MR_MAPPER_PAUSED, MR_MAPPER_SCALAR,
-    MR_MAPPER_STR, MR_MAPPER_TUPLE, Machine, mr_mapper_pair, mr_mapper_record, mr_mapper_run, mr_mapper_stop,
+    MR_MAPPER_STR, MR_MAPPER_TUPLE, MR_MAPPER_UNUSUAL, Machine, mr_mapper_pair, mr_mapper_record, mr_mapper_run,
+    mr_mapper_stop,
 )
 from mrcore.kernels.python.pairs cimport (
     MR_TABLE_BATCH_KEY_MAX, NO_RECORD, NUMBERS, ORDERED, PairWriter, RecordFeed, mr_table_batch_put,
 )
 from mrcore.kernels.python.record_filter cimport begin_record, omits
+from mrcore.kernels.values.columns cimport Columns
 
 from mrcore.kernels.python.codec import TAG_FLOAT
 
@@ -39,6 +41,7 @@ cdef enum:
     TRIAL_BYTES = 256 << 10  # a trial also ends after this many bytes
     PAUSE_TRIALS_MIN = 8
     PAUSE_TRIALS_MAX = 256
+    CALL_BYTES = 64  # calling the Python functions takes about as long as their work on this many bytes
 
 cdef uint8_t FLOAT = TAG_FLOAT
 
@@ -51,20 +54,25 @@ cdef class MapperFeed(RecordFeed):
         chain: must end in a :class:`PairWriter` or a :class:`FloatAdder`.
         encoding: None or UTF-8.
         is_current: called before each feed; returns whether the program's constants still match the functions.
+        recheck: the same with a complete comparison, if a record that runs in Python may change the constants. It is
+            called before the machine continues after such a record.
+        recheck_bytes: the bytes of input that the Python functions process in about the time of that call.
 
     Attributes:
         translated: the number of records that did not fall back to Python.
     """
 
     cdef Machine machine
-    cdef object is_current
+    cdef object is_current, recheck
+    cdef size_t recheck_bytes
+    cdef bint needs_recheck
     cdef PairWriter writer
     cdef FloatAdder adder
     cdef KeyCodec decoder  # set if the writer needs keys as objects, for a partitioner or a descending order
     cdef mr_mapper_record[QUEUE_RECORDS] queue
+    cdef size_t[QUEUE_RECORDS] offsets  # of the queued records, as RecordFeed.run() takes them
     cdef size_t queued
     cdef const uint8_t *queue_text  # the first queued record
-    cdef size_t queue_offset  # its offset in the data being fed
     cdef bint is_outdated
     cdef int64_t paused_until, trial_start, trial_fallbacks  # in records
     cdef size_t trial_bytes
@@ -72,19 +80,22 @@ cdef class MapperFeed(RecordFeed):
     cdef readonly int64_t translated
 
     def __init__(self, Chain chain not None, str tokenizer="lines", bint lower=False, str encoding=None, *,
-                 Machine machine not None, is_current, cell=None):
+                 Machine machine not None, is_current, recheck=None, size_t recheck_bytes=0, cell=None):
         RecordFeed.__init__(self, chain, tokenizer, lower, encoding, cell=cell)
         if encoding is not None and not self.is_utf8:
             raise ValueError(f"a translated mapper reads only bytes and UTF-8, got the encoding {encoding}")
         self.machine = machine
         self.is_current = is_current
+        self.recheck = recheck
+        self.recheck_bytes = recheck_bytes
         self.next_pause = PAUSE_TRIALS_MIN
         if isinstance(chain.sink, FloatAdder):
             self.adder = chain.sink
         self.writer = chain.sink if self.adder is None else self.adder.writer
         if self.writer.place is not None or self.writer.keys.descending is not None:
             self.decoder = KeyCodec()
-        # Restrict the machine to the value types that the writer accepts.
+        # Restrict the machine to the types that the writer accepts.
+        machine.state.is_descending = self.writer.keys.descending is not None
         machine.state.record_type = MR_MAPPER_STR if self.is_utf8 else MR_MAPPER_BYTES
         machine.state.value_types = MR_MAPPER_SCALAR | MR_MAPPER_TUPLE
         if self.writer.ones:
@@ -99,72 +110,136 @@ cdef class MapperFeed(RecordFeed):
 
         The arguments and the result are the same as for :meth:`RecordFeed.feed`.
         """
-        self.is_outdated = not self.is_current()
+        self.is_outdated = self.is_outdated or not self.is_current()
         self.queued = 0
         result = RecordFeed.feed(self, data, start, stop, final)
         self.run_queue()
         self.cell[0] = NO_RECORD
         return result
 
+    def feed_column(self, Columns columns not None, uint32_t index, places):
+        """Maps the strings of a batch's column, each as one record. A null counts as a record without pairs.
+
+        Args:
+            places: the position of each row in its file, which takes the role of a record's offset.
+        """
+        if index >= columns.count or columns.column[index].type != MR_TYPE_STRING or not self.is_utf8 or self.lower:
+            raise ValueError(f"column {index} is not a column of strings, or the feed does not take them as they are")
+        cdef const mr_column *column = &columns.column[index]
+        cdef size_t row, place
+        self.is_outdated = self.is_outdated or not self.is_current()
+        self.queued = 0
+        for row in range(columns.rows):
+            place = places[row]
+            if self.record_filter is not None and omits(self.record_filter, self.base + place):
+                self.skipped += 1
+            elif not (column.nulls and column.null[row]):
+                self.queue_string(column.strings[row], place)
+            elif self.is_skipped(place):
+                self.skipped += 1
+            else:
+                self.records += 1
+                self.translated += 1
+        self.run_queue()
+        self.cell[0] = NO_RECORD
+
     cdef int run(self, const uint8_t *text, size_t size, size_t at) except -1:
         """Queues the record at offset ``at``, or runs it in Python if it is too long or the machine is disabled."""
         if self.record_filter is not None and omits(self.record_filter, self.base + at):
             self.skipped += 1
             return 0
-        if self.queued and (self.queued == QUEUE_RECORDS or at + size - self.queue_offset > QUEUE_BYTES):
+        if self.queued and (self.queued == QUEUE_RECORDS or text + size - self.queue_text > QUEUE_BYTES):
             self.run_queue()
         if not self.queued:
-            if size > self.machine.record_bytes_max or self.records < self.paused_until or self.is_outdated:
-                return RecordFeed.run(self, text, size, at)
+            if not self.accepts(size):
+                return self.run_in_python(text, size, at)
             self.queue_text = text
-            self.queue_offset = at
-        cdef mr_mapper_record *record = &self.queue[self.queued]
-        record.start = at - self.queue_offset
-        record.size = size
-        record.is_declined = self.skip is not None and self.base + at in self.skip
+        return self.append(text - self.queue_text, size, at)
+
+    cdef inline int queue_string(self, mr_string string, size_t place) except -1:
+        """Does the same for a value of a column. The values are not adjacent, so each is copied to the machine now."""
+        if self.queued and (self.queued == QUEUE_RECORDS or self.queue_bytes() + string.size > QUEUE_BYTES):
+            self.run_queue()
+        if not self.queued and not self.accepts(string.size):
+            return self.run_in_python(string.at, string.size, place)
+        cdef size_t start = self.queue_bytes() if self.queued else 0
+        if string.size:  # an empty string may have no address
+            memcpy(self.machine.input + start, string.at, string.size)
+        self.queue_text = self.machine.input
+        return self.append(start, string.size, place)
+
+    cdef inline bint accepts(self, size_t size) noexcept:
+        """Returns whether the machine is enabled, and has room for a record of this size."""
+        return size <= self.machine.record_bytes_max and self.records >= self.paused_until and not self.is_outdated
+
+    cdef inline bint is_skipped(self, size_t at) except -1:
+        return self.skip is not None and self.base + at in self.skip
+
+    cdef inline int append(self, size_t start, size_t size, size_t at) except -1:
+        """Adds the record that begins ``start`` bytes after ``queue_text`` to the queue."""
+        self.queue[self.queued] = mr_mapper_record(start, size, self.is_skipped(at), 0)
+        self.offsets[self.queued] = at
         self.queued += 1
         return 0
+
+    cdef inline size_t queue_bytes(self) noexcept:
+        """Returns the size of the text up to the end of the last queued record."""
+        return self.queue[self.queued - 1].start + self.queue[self.queued - 1].size
+
+    cdef inline int run_in_python(self, const uint8_t *text, size_t size, size_t at) except -1:
+        self.needs_recheck = self.recheck is not None
+        return RecordFeed.run(self, text, size, at)
 
     cdef int run_queue(self) except -1:
         """Runs the queued records on the machine in order, falling back to Python for each that it declines."""
         cdef size_t next = 0
-        cdef size_t first
         cdef mr_mapper_stop stop
         cdef mr_mapper_record *record
         if not self.queued:
             return 0
-        self.copy_queue()
+        self.trial_bytes += self.queue_bytes()
+        if self.queue_text != self.machine.input:  # the strings of a column are already there, and valid
+            self.copy_queue()
         while next < self.queued:
-            first = next
-            self.machine.state.key_type = self.writer.keys.letters
-            stop = mr_mapper_run(&self.machine.state, self.machine.input, self.queue, self.queued, &next)
-            self.write_pairs(&self.queue[first])
-            self.records += next - first
-            self.translated += next - first
-            if self.record_filter is not None and next > first:
-                self.set_current_record(&self.queue[next - 1])
-            if stop != MR_MAPPER_PAUSED:
-                record = &self.queue[next]
-                next += 1
-                RecordFeed.run(self, self.queue_text + record.start, record.size, self.queue_offset + record.start)
-                # A first key goes through Python only to set the key type, so it does not count as a fallback.
-                if stop == MR_MAPPER_FIRST_KEY:
-                    self.translated += 1
-                else:
-                    self.trial_fallbacks += 1
+            if self.needs_recheck and not self.is_outdated:
+                self.needs_recheck = False
+                self.is_outdated = not self.recheck()
+            stop = MR_MAPPER_UNUSUAL if self.is_outdated else self.run_machine(&next)
+            if stop == MR_MAPPER_PAUSED:
+                continue
+            self.machine.raise_callback_error()
+            record = &self.queue[next]
+            self.run_in_python(self.queue_text + record.start, record.size, self.offsets[next])
+            next += 1
+            # A first key goes through Python only to set the key type, so it does not count as a fallback.
+            if stop == MR_MAPPER_FIRST_KEY:
+                self.translated += 1
+            else:  # the recheck counts as the number of such records that Python could run in its time
+                self.trial_fallbacks += 1 + self.recheck_bytes // (record.size + CALL_BYTES)
         self.set_current_record(&self.queue[self.queued - 1])
         self.queued = 0
         if self.records - self.trial_start >= TRIAL_RECORDS or self.trial_bytes >= TRIAL_BYTES:
             self.end_trial()
         return PyErr_CheckSignals()
 
+    cdef inline mr_mapper_stop run_machine(self, size_t *next) except *:
+        """Runs the machine from the queued record ``next[0]`` on until it stops, and writes its pairs."""
+        cdef size_t first = next[0]
+        self.machine.state.key_type = self.writer.keys.letters
+        cdef mr_mapper_stop stop = mr_mapper_run(&self.machine.state, self.machine.input, self.queue, self.queued, next)
+        self.write_pairs(&self.queue[first])
+        self.records += next[0] - first
+        self.translated += next[0] - first
+        if self.record_filter is not None and next[0] > first:
+            self.set_current_record(&self.queue[next[0] - 1])
+        return stop
+
     cdef int copy_queue(self) except -1:
         """Copies the queued records to the machine, and marks those with invalid UTF-8 for the Python fallback."""
         cdef uint8_t *text = self.machine.input
-        cdef size_t size = self.queue[self.queued - 1].start + self.queue[self.queued - 1].size
+        cdef size_t size = self.queue_bytes()
         cdef const void *vector = dispatch().vector
         cdef size_t index
-        self.trial_bytes += size
         mr_copy_folded(text, self.queue_text, size, self.lower)
         if self.is_utf8 and not mr_utf8_is_valid(vector, text, size):
             for index in range(self.queued):
@@ -186,7 +261,7 @@ cdef class MapperFeed(RecordFeed):
 
     cdef inline int set_current_record(self, const mr_mapper_record *record) except -1:
         """Stores the record's input offset, so that an error can name the record."""
-        self.offset = self.base + self.queue_offset + record.start
+        self.offset = self.base + self.offsets[record - self.queue]
         self.cell[0] = self.offset
         if self.record_filter is not None:
             begin_record(self.record_filter, self.offset)

@@ -80,7 +80,7 @@ def show_source(
     Args:
         scan, combiner: the text to show before and after the source's operators.
         native_count: the number of leading operators that the kernels run.
-        is_translated: all operators were translated to run on the native mapper machine.
+        is_translated: all other operators were translated to run on the native mapper machine.
     """
     if isinstance(source.read, Shuffled):
         return scan
@@ -90,7 +90,7 @@ def show_source(
     for position, operator in enumerate(source.operators):
         if isinstance(operator, Lookup):
             texts.append(f"{operator.describe()} with stage {source.sides[operator.side].stage}")
-        elif is_translated and operator.describe():
+        elif is_translated and position >= native_count and operator.describe():
             texts.append(f"{operator.describe()} [translated]")
         else:
             texts.append(

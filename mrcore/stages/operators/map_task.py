@@ -67,7 +67,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from mrcore.engine.environment import TaskEnv
-    from mrcore.engine.operators.program import Program, RowPairing, RowShuffle, RowWriting, Shuffle
+    from mrcore.engine.operators.program import Program, RowPairing, RowShuffle, RowWriting
     from mrcore.engine.python.row_batches import RowBatches
     from mrcore.engine.python.row_feed import RowFeed
     from mrcore.engine.python.row_output import RowTaker
@@ -79,7 +79,6 @@ if TYPE_CHECKING:
     from mrcore.kernels.groupby.top_rows import TopPacker
     from mrcore.kernels.join.lookup import LookupTable
     from mrcore.kernels.python.chain import Sink
-    from mrcore.kernels.python.mapper_feed import MapperFeed
     from mrcore.kernels.values.columns import Columns
 
     Feed = TextFeed | ElementFeed | RowBatches | RowFeed
@@ -493,13 +492,26 @@ def _scan(task: MapTask, program: Program, sink: Sink) -> tuple[int, int]:
     chain = Chain(program.steps, sink, ctx)
     if not isinstance(source, RowSource):
         return _run_elements(task, chain)
-    if (feeding := task.plan.feeding) is None:
-        return _run_rows(task, source, _row_feed(task, chain))
-    from mrcore.engine.python.row_feed import RowFeed
+    if task.plan.function_sources is not None:
+        from mrcore.stages.operators.translated_feeds import translated_column_feed
 
-    # The kernels run the leading steps. A batch that they reject goes through the whole Python chain instead.
-    remaining_chain = Chain(program.steps[len(feeding.steps) :], sink, ctx)
-    return _run_rows(task, source, RowFeed(feeding, source, chain, remaining_chain, task.page.cell, task.progress))
+        if (column_feed := translated_column_feed(task, source, chain, sink)) is not None:
+            counts = _run_rows(task, source, column_feed)
+            _report_translation(task, column_feed.rejected_rows + column_feed.passed_rows, column_feed.translated)
+            return counts
+    feed: ElementFeed | RowBatches | RowFeed
+    if (feeding := task.plan.feeding) is None:
+        feed = _row_feed(task, chain)
+    else:
+        from mrcore.engine.python.row_feed import RowFeed
+
+        # The kernels run the leading steps. A batch that they reject goes through the whole Python chain instead.
+        remaining_chain = Chain(program.steps[len(feeding.steps) :], sink, ctx)
+        rest = SteppedElementFeed(remaining_chain, task.progress, cell=task.page.cell)
+        feed = RowFeed(feeding, source, chain, rest, task.page.cell, task.progress)
+    counts = _run_rows(task, source, feed)
+    _report_translation(task, feed.records, 0)
+    return counts
 
 
 def _run_partition(task: MapTask, teardown_index: int, sink: Sink) -> tuple[int, int]:
@@ -556,8 +568,8 @@ def _native_feed(task: MapTask, source: RowSource, sink: Sink) -> ElementFeed | 
         return None
     from mrcore.engine.python.row_feed import RowFeed
 
-    output_chain = Chain((), sink, task.ctx)
-    return RowFeed(plan.feeding, source, _fallback(task, sink), output_chain, task.page.cell, task.progress)
+    output = SteppedElementFeed(Chain((), sink, task.ctx), task.progress, cell=task.page.cell)
+    return RowFeed(plan.feeding, source, _fallback(task, sink), output, task.page.cell, task.progress)
 
 
 def _fallback(task: MapTask, sink: Sink) -> Chain:
@@ -667,7 +679,11 @@ def _run_text(task: MapTask, program: Program, source: TextSource, output: Sink)
     from mrcore.engine.text.keys import is_plain
 
     chain = Chain(record_steps(program, task.ctx), output, task.ctx)
-    mapper_feed = _mapper_feed(task, source, chain) if task.plan.sources else None
+    mapper_feed = None
+    if task.plan.function_sources is not None:
+        from mrcore.stages.operators.translated_feeds import translated_text_feed
+
+        mapper_feed = translated_text_feed(task, source, chain)
     feed = mapper_feed or record_feed(task.program, source.keys, chain, task.page.cell)
     sink = RecordSink(feed, task.spec.memory, not is_plain(source.keys))
     keys = SteppedKeyFeed(source.keys, sink, task.progress, is_whole=task.plan.has_batches)
@@ -679,41 +695,15 @@ def _run_text(task: MapTask, program: Program, source: TextSource, output: Sink)
             bytes_in += _run_span(task, feed, keys, span, source)
     finally:
         task.skipped = feed.skipped + keys.skipped
-    if task.plan.sources:
-        translated = 0 if mapper_feed is None else mapper_feed.translated
-        report(TRANSLATED_RECORDS, translated)
-        report(FALLBACK_RECORDS, feed.records - translated)
+    _report_translation(task, feed.records, 0 if mapper_feed is None else mapper_feed.translated)
     return bytes_in, feed.records
 
 
-def _mapper_feed(task: MapTask, source: TextSource, chain: Chain) -> MapperFeed | None:
-    """Returns a consumer of text that runs the user's functions translated to native code.
-
-    Returns None if this process cannot translate them.
-    """
-    from mrcore.engine.text.keys import table_keys
-    from mrcore.engine.tracers import is_traced
-    from mrcore.engine.translation.assembler import Untranslatable
-    from mrcore.engine.translation.chain import Translation
-    from mrcore.kernels.python.mapper import Machine
-    from mrcore.kernels.python.mapper_feed import MapperFeed
-
-    if is_traced():
-        return None
-    aggregate = cast("Shuffle", task.program.shuffle).aggregate
-    is_counted = aggregate is not None and aggregate.ones
-    try:
-        translation = Translation(task.plan.operators, task.plan.sources, is_counted=is_counted)
-    except Untranslatable:  # the worker's copy of a module differs from the driver's
-        return None
-    return MapperFeed(
-        chain,
-        *table_keys(source.keys),
-        task.plan.encoding,
-        machine=Machine(translation.program.instructions(), translation.program.initial_values, task.spec.memory),
-        is_current=translation.constants.are_unchanged,
-        cell=task.page.cell,
-    )
+def _report_translation(task: MapTask, record_count: int, translated_count: int) -> None:
+    """Reports how many records ran natively and how many did not, if the driver has asked for translation."""
+    if task.plan.function_sources is not None:
+        report(TRANSLATED_RECORDS, translated_count)
+        report(FALLBACK_RECORDS, record_count - translated_count)
 
 
 def _run_span(task: MapTask, feed: TextFeed, keys: KeyFeed, span: Span, source: TextSource) -> int:

@@ -122,8 +122,8 @@ class OperatorChain(StageKind, frozen=True):
 
     def worker_modules(self, stage: Stage) -> tuple[str, ...]:
         modules = super().worker_modules(stage)
-        if any(decide_translation(stage, source).sources for source in stage.sources):
-            modules = (*modules, "engine.translation.chain", "kernels.python.mapper_feed")
+        if any(decide_translation(stage, source).is_translated for source in stage.sources):
+            modules = (*modules, "stages.operators.translated_feeds")
         groups_its_rows = stage.lines is not None and stage.lines.grouped is not None
         return (*modules, "stages.operators.grouped_merge") if groups_its_rows else modules
 
@@ -161,15 +161,19 @@ class OperatorChain(StageKind, frozen=True):
         sources = stage.sources[:sources_max]
         decisions = [Decision() if graph.is_stream else decide_translation(stage, source) for source in sources]
         maps = [
-            _show_source(stage, source, is_translated=bool(decision.sources))
+            _show_source(stage, source, is_translated=decision.is_translated)
             for source, decision in zip(sources, decisions, strict=True)
         ]
         obstacles = dict.fromkeys([obstacle for decision in decisions for obstacle in decision.obstacles])
         remarks = [("python", f"not translated: {obstacle}") for obstacle in obstacles]
+        names = dict.fromkeys([name for decision in decisions for name in decision.set_up_later])
+        remarks += [
+            ("fallback", f"Python takes all records if setup() gives {name} an unsupported value") for name in names
+        ]
         remarks += _remarks(graph, index)
         reduce = None if stage.exchange is None or isinstance(stage.emit, Runs) else _show_reduce(stage)
         tier = _show_tier(stage)
-        if all(decision.sources for decision in decisions):
+        if all(decision.is_translated for decision in decisions):
             tier = "translated: native code runs the mapper, and Python takes unusual records"
         # If the kernels run all operators, Python only builds the output objects or lines.
         is_output_alone = tier.startswith("python") and not any(IN_PYTHON in text for text in (*maps, reduce or ""))

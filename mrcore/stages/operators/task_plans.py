@@ -53,7 +53,7 @@ def task_plans(graph: StageGraph, index: int) -> tuple[TaskPlan, ...]:
             pairing=native if isinstance(native, RowPairing) and has_layout else None,
             feeding=fusion.feeding(source) if native is None else None,
             row_shuffle=row_shuffle,
-            sources=decide_translation(stage, source).sources,
+            function_sources=decide_translation(stage, source).sources,
         )
         plans.append(plan)
     return tuple(plans)

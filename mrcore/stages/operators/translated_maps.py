@@ -11,52 +11,74 @@ import sys
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.operators.pairs import GroupPairs
+from mrcore.engine.operators.row_spec import columns_after
 from mrcore.engine.tracers import is_traced
 from mrcore.errors import UsageError
-from mrcore.plan.physical.scans import Text
+from mrcore.plan.physical import fusion
+from mrcore.plan.physical.scans import MaterializedRows, Rows, Text
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.operators import Operator
+    from mrcore.engine.operators.row_spec import RowStep
     from mrcore.engine.operators.user_functions import FunctionSource
     from mrcore.engine.translation.assembler import Untranslatable
     from mrcore.plan.physical.stages import Source, Stage
 
 
 class Decision(NamedTuple):
-    """Whether the operators of a source are translated. Both fields are empty unless user functions read text.
+    """Whether the operators of a source are translated. It is empty unless user functions read text or rows.
 
     Attributes:
-        sources: the source code of each operator, if they are translated.
+        sources: the source code of the user's functions if they are translated, and else None.
         obstacles: the reasons why they are not translated.
+        set_up_later: the attributes of a job whose values only the tasks can check, after its ``setup``.
     """
 
-    sources: tuple[FunctionSource | None, ...] = ()
+    sources: tuple[FunctionSource, ...] | None = None
     obstacles: tuple[str, ...] = ()
+    set_up_later: tuple[str, ...] = ()
+
+    @property
+    def is_translated(self) -> bool:
+        return self.sources is not None
 
 
 def decide_translation(stage: Stage, source: Source) -> Decision:
     """Tries to translate a source's operators for native execution, and returns the outcome."""
-    if not isinstance(source.read, Text) or not any(operator.calls_user for operator in source.operators):
+    if not any(operator.calls_user for operator in source.operators):
         return Decision()
-    if obstacle := _general_obstacle(stage, source.read):
+    if isinstance(source.read, Text):
+        operators = source.operators
+        obstacle = _general_obstacle(stage) or _text_obstacle(source.read)
+    elif isinstance(source.read, Rows | MaterializedRows) and source.row_batches is None and _ends_in_pairs(stage):
+        feeding = fusion.feeding(source)
+        native_steps = () if feeding is None else feeding.steps
+        operators = source.operators[len(native_steps) + 1 :]
+        obstacle = _general_obstacle(stage) or _column_obstacle(source, native_steps)
+    else:
+        return Decision()
+    if obstacle:
         return Decision(obstacles=(obstacle,))
     from mrcore.engine.translation.assembler import Untranslatable
-    from mrcore.engine.translation.chain import Translation, source_of
+    from mrcore.engine.translation.chain import Translation, other_code_of
 
+    assert isinstance(stage.reducer, GroupPairs)
+    other_code = other_code_of(stage.reducer, None if stage.exchange is None else stage.exchange.partitioner)
     try:
-        sources = tuple(map(source_of, source.operators))
-        outside_names = Translation(source.operators, sources).constants.names
+        translation = Translation(operators, other_code=other_code)
     except Untranslatable as error:
-        return Decision(obstacles=_own_obstacles(source.operators) or (_describe(error),))
-    if outside_names and stage.exchange is not None and stage.exchange.partitioner is not None:
-        return Decision(obstacles=(f"{outside_names[0]}, which the partitioner could change between two pairs",))
-    return Decision(sources)
+        return Decision(obstacles=_own_obstacles(operators, other_code) or (_describe(error),))
+    return Decision(tuple(translation.sources.found), set_up_later=tuple(translation.bindings.set_up_later))
 
 
-def _general_obstacle(stage: Stage, text: Text) -> str:
+def _ends_in_pairs(stage: Stage) -> bool:
+    return isinstance(stage.reducer, GroupPairs) and all(source.key is None for source in stage.sources)
+
+
+def _general_obstacle(stage: Stage) -> str:
     """Returns a reason that prevents the translation of any function in this stage, or "" if there is none."""
     setting = os.environ.get("MRCORE_TRANSLATE") or "1"
     if setting not in ("0", "1"):
@@ -67,8 +89,11 @@ def _general_obstacle(stage: Stage, text: Text) -> str:
         return "a debugger, a profiler or a coverage tool is active"
     if sys.flags.bytes_warning:
         return "python -b asks for warnings about comparisons of bytes"
-    if not isinstance(stage.reducer, GroupPairs) or any(source.key is not None for source in stage.sources):
-        return "the functions do not end in pairs for a shuffle"
+    return "" if _ends_in_pairs(stage) else "the functions do not end in pairs for a shuffle"
+
+
+def _text_obstacle(text: Text) -> str:
+    """Returns why the machine cannot read the records of a text, or "" if it can."""
     if text.keys.delimiter:
         return "the records have a delimiter of their own"
     if text.encoding is not None and codecs.lookup(text.encoding).name != "utf-8":
@@ -76,15 +101,26 @@ def _general_obstacle(stage: Stage, text: Text) -> str:
     return ""
 
 
-def _own_obstacles(operators: Sequence[Operator]) -> tuple[str, ...]:
+def _column_obstacle(source: Source, native_steps: Sequence[RowStep]) -> str:
+    """Returns why the functions after the native steps do not get the strings of one column, or "" if they do."""
+    from mrcore.engine.operators.row_conversions import ColumnValues
+
+    field = source.operators[len(native_steps)]
+    if not isinstance(field, ColumnValues):
+        return "the functions get whole rows: pass them one text column with field()"
+    types = {column.name: column.type for column in columns_after(fusion.scanned(source).columns, tuple(native_steps))}
+    return "" if types.get(field.name) == "string" else f"{field.describe()} is not a column of type string"
+
+
+def _own_obstacles(operators: Sequence[Operator], other_code: str) -> tuple[str, ...]:
     """Translates each operator in isolation, and describes the first untranslatable construct of each that fails."""
     from mrcore.engine.translation.assembler import Untranslatable
-    from mrcore.engine.translation.chain import Translation, source_of
+    from mrcore.engine.translation.chain import Translation
 
     obstacles = []
     for operator in operators:
         try:
-            Translation([operator], [source_of(operator)], is_alone=True)
+            Translation([operator], other_code=other_code, is_alone=True)
         except Untranslatable as error:
             name = operator.describe() or "the step before the shuffle"
             obstacles.append(f"{name}{',' if error.line else ':'} {_describe(error)}")
@@ -92,4 +128,5 @@ def _own_obstacles(operators: Sequence[Operator]) -> tuple[str, ...]:
 
 
 def _describe(error: Untranslatable) -> str:
-    return f"line {error.line}: {error}" if error.line else str(error)
+    function = f" in {error.function}" if error.function else ""
+    return f"line {error.line}{function}: {error}" if error.line else str(error)

@@ -26,7 +26,7 @@ END = ("END", 0, 0, 0, 0)
         ([("MOVE", 0, 1 << 16, 0, 0), END], [None]),
         ([("JUMP", 0, 0, 0, 0), END], [None]),
         ([("NEXT", 2, 0, 0, 0), END], [None]),
-        *[([END], [value]) for value in (2**63, math.nan, "\ud800", [], frozenset([()]), (frozenset(),))],
+        *[([END], [value]) for value in (2**63, math.nan, "\ud800", {1: 1}, frozenset([()]), (frozenset(),))],
     ],
 )
 def test_an_invalid_program_is_refused(instructions, values):
@@ -45,8 +45,25 @@ def test_each_character_has_the_case_and_the_white_space_of_this_python():
     plain = "".join(letter for letter in letters if letter not in special)
     lines = [*sorted(special), *(plain[at : at + 100] for at in range(0, len(plain), 100))]
     outcome, fallbacks = compared([("map", measured)], "".join(f"a{line}z\n" for line in lines).encode(), "utf-8")
-    resized = [letter for letter in special if len(letter.lower().encode()) != len(letter.encode())]
-    assert (outcome.pairs, fallbacks) == (len(lines), len(resized) + 1)  # and the capital sigma
+    assert (outcome.pairs, fallbacks) == (len(lines), 0)
+
+
+def test_a_long_text_with_unusual_cases_is_lowered_as_a_whole():
+    draw = random.Random(1)
+    pieces = ["\u03a3", "\u0391\u03a3", "\u0130", "\u212a", "\u023a", " ", " ", "'", ".", "\u0301", "A", "x" * 60]
+    lines = ["".join(draw.choices(pieces, k=draw.randrange(80))) for _ in range(300)]
+    assert compared([("map", lambda line: (0, line.lower()))], "\n".join(lines).encode(), "utf-8")[1] == 0
+
+
+@pytest.mark.parametrize("descending", [(), (True,)])
+def test_none_is_a_key_in_place_of_any_type(descending):
+    def keys(line):
+        key = (line, (1, 0.5)) if line != "inner" else (None, (None, 0.5))
+        yield (line, None) if line == "tuple" else None if line == "whole" else key, 1
+
+    text = b"a\ninner\ntuple\nwhole\nb"
+    outcome, fallbacks = compared([("flat_map", keys)], text, "utf-8", descending=descending)
+    assert fallbacks == len(outcome.errors) == len(descending)
 
 
 @pytest.mark.parametrize("encoding", [None, "utf-8"])

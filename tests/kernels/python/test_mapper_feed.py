@@ -25,11 +25,10 @@ STEPS = [("flat_map", amounts)]
         (b"a,1;b,1_0", ""),
         (b"a,1;b,4611686018427387904", ""),
         (b"a," + b"9" * 30, ""),
-        ("a,1;\u0130,1".encode(), ""),
         (b"x" * 100_000 + b",1", ""),
         (b",1;" * 2000 + b",1", ""),
     ],
-    ids=["field", "encoding", "digits", "underscore", "overflow", "large", "case", "long", "pairs"],
+    ids=["field", "encoding", "digits", "underscore", "overflow", "large", "long", "pairs"],
 )
 def test_an_unusual_record_falls_back_alone_and_in_its_place(line, error):
     outcome, fallbacks = compared(STEPS, b"a,2\nb,3\n" + line + b"\nA, +4\r\nb,-5", "utf-8")

@@ -126,6 +126,18 @@ def test_workers_translate_the_functions_of_a_notebook(path, tmp_path, workers):
     assert result.used["records_fallback"] == UNUSUAL
 
 
+def test_workers_translate_the_helpers_of_a_job_and_explain_names_their_file(shell):
+    shell.write("helpers.py", b"def first(line): return line.split()[0]\ndef loud(line):\n return line.upper()\n")
+    job = b"import helpers\n" + JOB.replace(b"yield name, int(amount)", b"yield helpers.first(line), int(amount)")
+    shell.write("job.py", job)
+    shell.write("in.txt", b"a 1\nb 2\n")
+    done = shell.run("run", "job.py", "in.txt", "-j", "2", "-v")
+    assert (done.out, b"2 records ran as native code" in done.err) == (b"a\t[1]\nb\t[2]\n", True)
+    shell.write("job.py", job.replace(b"first", b"loud"))
+    plan = shell.run("run", "job.py", "in.txt", "--dry-run").out
+    assert b"map(Job.map), line 3 in helpers.loud() of helpers.py: a call of line.upper()" in plan
+
+
 def test_errors_of_mappers_and_combiners_name_the_same_record(path, monkeypatch):
     for dataset in (
         pairs_of(path).map_values(lambda amount: 1 // amount).reduce_by_key(mr.Sum()),
