@@ -2,13 +2,15 @@
 """Times users' own map and reduce functions, beside a plain loop, ``multiprocessing`` or another build of mrcore.
 
 ``function_programs.py`` has the jobs, ``function_loops.py`` the loops, and ``function_pools.py`` the programs with
-``multiprocessing``. Word counts read the files of ``--text``; the other inputs are generated. All programs of a case
-must write the same lines.
+``multiprocessing``. Word counts read the files of ``--text`` or ``--documents``; the other inputs are generated. All
+programs of a case must write the same lines.
 """
 
 from __future__ import annotations
 
+import csv
 import functools
+import json
 import random
 import sys
 from pathlib import Path
@@ -23,11 +25,18 @@ from benchmarks.jobs.function_loops import LOOPS  # noqa: E402
 from benchmarks.jobs.function_pools import FORMULATIONS, POOLS  # noqa: E402
 from benchmarks.timing import absolute, benchmark, in_turns, option_parser, timed  # noqa: E402
 
-CASES = (*LOOPS, "add", "other-function", "other-combiner", "dicts", "untranslated", "fallback", "tiny")
+CASES = (
+    *LOOPS,
+    *("fields-helper", "fields-try", "fields-none", "stop-words", "findall", "findall-bigrams"),
+    *("json-field", "json-words", "column", "csv"),
+    *("add", "other-function", "other-combiner", "dicts", "untranslated", "fallback", "fallback-try", "tiny"),
+)
 PAGE_BYTES = 80  # about, of a line of the graph
 LINKS_MAX = 15
 REQUEST_BYTES = 85  # about, of a line of the log
-LOG_FACTOR = 6  # the log is so much larger than the other inputs, because its jobs are faster
+SALE_BYTES = 45  # about, of a line of CSV
+LOG_FACTOR = 6  # the log and the reviews are so much larger than the other inputs, because their jobs are faster
+SALES_FACTOR = 3
 
 
 def write_graph(path: Path, size_bytes: int) -> None:
@@ -52,14 +61,45 @@ def write_log(path: Path, size_bytes: int) -> None:
             )
 
 
-def write_cities(path: Path, size_bytes: int) -> None:
-    """Writes lines of which nine in ten fall back, because the lower case of a capital I with a dot is two letters."""
+def write_amounts(path: Path, size_bytes: int) -> None:
+    """Writes nine words and an amount in each line. Nine in ten fall back, because the amount has an underscore."""
     draw = random.Random(4)
     words = [f"Word{number}," for number in range(10_000)]
     with path.open("wb") as file:
         while file.tell() < size_bytes:
-            city = "\u0130zmir" if draw.random() < 0.9 else "Ankara"
-            file.write(f"{' '.join(draw.choices(words, k=8))} {city}.\n".encode())
+            amount = "1_000" if draw.random() < 0.9 else "1000"
+            file.write(f"{' '.join(draw.choices(words, k=9))} {amount}\n".encode())
+
+
+def write_reviews(path: Path, size_bytes: int) -> None:
+    """Writes JSON lines with reviews of 10,000 businesses, with a nested object, an array and escapes."""
+    draw = random.Random(5)
+    words = [*(f"word{number}" for number in range(1000)), "caf\xe9", '"good"', "end.\n"]
+    with path.open("wb") as file:
+        while file.tell() < size_bytes:
+            review = {
+                "review_id": f"{draw.getrandbits(88):022x}",
+                "business_id": f"business-{int(10_000 ** draw.random())}",
+                "stars": draw.randint(1, 5),
+                "score": round(draw.random(), 4),
+                "votes": {"useful": draw.randrange(20), "funny": draw.randrange(5)},
+                "tags": draw.choices(words, k=draw.randrange(4)),
+                "text": " ".join(draw.choices(words, k=draw.randint(3, 40))),
+            }
+            file.write(f"{json.dumps(review)}\n".encode())
+
+
+def write_sales(path: Path, size_bytes: int) -> None:
+    """Writes CSV without a header. Half of the rows have a quoted field, and some of those have quotes in it."""
+    draw = random.Random(6)
+    products = ["garden hose", "desk lamp", "paper, A4", 'monitor, 27"']
+    with path.open("w", newline="") as file:
+        writer = csv.writer(file)
+        for number in range(size_bytes // SALE_BYTES):
+            city = f"City {int(1000 ** draw.random())}"
+            writer.writerow(
+                [number, f"2026-03-{number % 28 + 1:02}", city, draw.choice(products), draw.getrandbits(14)]
+            )
 
 
 def check_lines(digests: set[int], folder: Path) -> str | None:
@@ -72,16 +112,27 @@ def check_lines(digests: set[int], folder: Path) -> str | None:
 def main() -> None:
     parser = option_parser(__doc__, CASES)
     parser.add_argument("--text", type=absolute, required=True, metavar="DIR", help="a folder of UTF-8 text files")
+    parser.add_argument(
+        "--documents",
+        type=absolute,
+        metavar="DIR",
+        help="a folder of JSON lines with a text (default: gz beside --text)",
+    )
     parser.add_argument("--mib", type=float, default=48, help="size of each generated input (default: 48)")
     parser.add_argument("--before", type=absolute, metavar="PYTHON", help="also time the mrcore of this Python")
     options = parser.parse_args()
     with benchmark(options) as (scratch, report):
         (scratch / "text").symlink_to(options.text)
+        (scratch / "documents").symlink_to(options.documents or options.text.with_name("gz"))
         write_input(scratch, int(options.mib * 2**20))
         write_graph(scratch / "graph.txt", int(options.mib * 2**20))
         if any(case.startswith("fields") for case in options.cases):
             write_log(scratch / "access.log", int(LOG_FACTOR * options.mib * 2**20))
-        write_cities(scratch / "cities.txt", int(options.mib * 2**20))
+        if "json-field" in options.cases:
+            write_reviews(scratch / "reviews.jsonl", int(LOG_FACTOR * options.mib * 2**20))
+        if "csv" in options.cases:
+            write_sales(scratch / "sales.csv", int(SALES_FACTOR * options.mib * 2**20))
+        write_amounts(scratch / "amounts.txt", int(options.mib * 2**20))
         (scratch / "tiny.txt").write_text("To be, or not to be.\n" * 100)
         for case in options.cases:
             job = ["-P", HERE / "function_programs.py", case]

@@ -7,8 +7,11 @@ mrcore writes, but is not sorted.
 from __future__ import annotations
 
 import functools
+import gzip
+import json
 import multiprocessing
 import os
+import re
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
@@ -17,10 +20,15 @@ from typing import TextIO
 
 PROCESSES = 2
 BLOCK_CHARACTERS = 1 << 16
+WORD_RE = re.compile(r"[\w']+")
 
 
 def folded_words(text: str) -> list[str]:
     return [word.strip(".,") for word in text.casefold().split()]
+
+
+def words_of_documents(lines: str) -> list[str]:
+    return " ".join([json.loads(line)["text"] for line in lines.split("\n") if line]).split()
 
 
 def blocks(file: TextIO) -> Iterable[str]:
@@ -28,7 +36,12 @@ def blocks(file: TextIO) -> Iterable[str]:
         yield block + file.readline()
 
 
-POOLS: dict[str, Callable[[str], list[str]]] = {"wordcount": str.split, "untranslated": folded_words}
+POOLS: dict[str, Callable[[str], list[str]]] = {
+    "wordcount": str.split,
+    "untranslated": folded_words,
+    "findall": WORD_RE.findall,
+    "column": words_of_documents,
+}
 FORMULATIONS: dict[str, Callable[[TextIO], Iterable[str]]] = {"lines": iter, "blocks": blocks}
 
 
@@ -36,14 +49,22 @@ def count_words(job: str, formulation: str, paths: Sequence[Path]) -> Counter[st
     words_of = POOLS[job]
     counts = Counter[str]()
     for path in paths:
-        with path.open(encoding="utf-8") as file:
+        with (gzip.open if path.suffix == ".gz" else open)(path, "rt", encoding="utf-8") as file:
             for text in FORMULATIONS[formulation](file):
                 counts.update(words_of(text))
-    return counts
+    return in_lower_case(counts) if job in ("findall", "column") else counts
+
+
+def in_lower_case(counts: Counter[str]) -> Counter[str]:
+    """Merges the counts of the words that have the same lower case, which is faster than converting each token."""
+    merged = Counter[str]()
+    for word, count in counts.items():
+        merged[word.lower()] += count
+    return merged
 
 
 def main(job: str, formulation: str) -> None:
-    paths = sorted(Path("../text").iterdir())
+    paths = sorted(Path("../documents" if job == "column" else "../text").iterdir())
     shares = [paths[first::PROCESSES] for first in range(PROCESSES)]
     totals = Counter[str]()
     with multiprocessing.Pool(PROCESSES) as pool:

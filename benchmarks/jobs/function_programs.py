@@ -6,6 +6,9 @@ releases can be compared.
 
 from __future__ import annotations
 
+import csv
+import json
+import re
 import sys
 from collections.abc import Iterable, Iterator
 from typing import Any
@@ -13,6 +16,9 @@ from typing import Any
 import mrcore as mr
 
 Pairs = Iterator[tuple[Any, Any]]
+
+WORD_RE = re.compile(r"[\w']+")
+STOP_WORDS = "a an and are as at be by de der die for from in is it la of on or that the this to und with you"
 
 
 class WordCount(mr.MapReduce):
@@ -53,6 +59,90 @@ class BytesByPath(mr.MapReduce):
         fields = line.split()
         if len(fields) == 10 and fields[8] == "200":
             yield fields[6], int(fields[9])
+
+
+class BytesByHelper(BytesByPath):
+    def parse(self, line: str) -> tuple[str, str, int]:
+        fields = line.split()
+        return fields[6], fields[8], int(fields[9])
+
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        path, status, size = self.parse(line)
+        if status == "200":
+            yield path, size
+
+
+class BytesWithTry(BytesByPath):
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        fields = line.split()
+        try:
+            size = int(fields[9])
+        except (IndexError, ValueError) as error:
+            ctx.counter(type(error).__name__).add(1)
+            return
+        yield fields[6], size
+
+
+class TotalBytes(BytesByPath):
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        fields = line.split()
+        yield None, int(fields[9]) if fields[8] == "200" else 0
+
+
+class ContentWords(WordCount):
+    def setup(self, ctx: mr.Context) -> None:
+        self.stop_words = set(STOP_WORDS.split())
+
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        for word in line.lower().split():
+            if word not in self.stop_words:
+                yield word, 1
+
+
+class FoundWords(CombinedWordCount):
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        for word in WORD_RE.findall(line):
+            yield word.lower(), 1
+
+
+class FoundBigrams(CombinedWordCount):
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        previous = None
+        for word in WORD_RE.findall(line.lower()):
+            if previous is not None:
+                yield (previous, word), 1
+            previous = word
+
+
+class StarsByBusiness(CombinedWordCount):
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        review = json.loads(line)
+        yield review["business_id"], review["stars"]
+
+
+class DocumentWords(CombinedWordCount):
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        for word in json.loads(line)["text"].lower().split():
+            yield word, 1
+
+
+class LowerWords(WordCount):
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        for word in line.lower().split():
+            yield word, 1
+
+
+class AmountByCity(CombinedWordCount):
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        row = next(csv.reader([line]))
+        yield row[2], int(row[4])
+
+
+class Amounts(CombinedWordCount):
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        *words, amount = line.lower().split()
+        for word in words:
+            yield word.strip(".,"), int(amount)
 
 
 class MeanLineLength(mr.MapReduce):
@@ -135,9 +225,19 @@ CLASSES = {
     "wordcount-combiner": (CombinedWordCount, "../text"),
     "cleaned-words": (CleanedWords, "../text"),
     "untranslated": (UntranslatedWords, "../text"),
-    "fallback": (CleanedWords, "../cities.txt"),
+    "fallback": (Amounts, "../amounts.txt"),
+    "fallback-try": (BytesWithTry, "../amounts.txt"),
     "tiny": (CleanedWords, "../tiny.txt"),
     "fields": (BytesByPath, "../access.log"),
+    "fields-helper": (BytesByHelper, "../access.log"),
+    "fields-try": (BytesWithTry, "../access.log"),
+    "fields-none": (TotalBytes, "../access.log"),
+    "stop-words": (ContentWords, "../text"),
+    "findall": (FoundWords, "../text"),
+    "findall-bigrams": (FoundBigrams, "../text"),
+    "json-field": (StarsByBusiness, "../reviews.jsonl"),
+    "json-words": (DocumentWords, "../documents"),
+    "csv": (AmountByCity, "../sales.csv"),
     "other-combiner": (MeanLineLength, "../text"),
     "join": (Join, ["../users.txt", "../orders.txt"]),
     "pagerank": (PageRankStep, "../graph.txt"),
@@ -154,6 +254,8 @@ def dataset_of(job: str) -> mr.Dataset:
         requests = mr.read_text("../access.log", encoding="utf-8").map(lambda line: line.split())
         served = requests.filter(lambda fields: len(fields) == 10 and fields[8] == "200")
         return served.map(lambda fields: (fields[6], int(fields[9]))).reduce_by_key(mr.Sum())
+    if job == "column":
+        return mr.read_jsonl("../documents").field("text").map_reduce(LowerWords)
     lines = mr.read_text("../text", encoding="utf-8")
     if job == "add":
         return lines.flat_map(str.split).map(lambda word: (word, 1)).reduce_by_key(lambda a, b: a + b)

@@ -127,6 +127,11 @@ FUNCTIONS = Measurement(
     "jobs/bench_functions.py",
     ["--text", TRANSLATIONS / "manuals/txt", "--cases", *_FUNCTION_CASES],
 )
+MAPPERS = Measurement(
+    "mappers",
+    "jobs/bench_functions.py",
+    ["--text", TRANSLATIONS / "manuals/txt", "--cases", "findall", "column", "--rounds", "5"],
+)
 LOG = Measurement("log", "jobs/bench_log.py")
 PAIRS = Measurement("pairs", "jobs/bench_pairs.py", ["--mib", "32", "--libraries", "mrcore", "multiprocessing"])
 STREAMING = Measurement(
@@ -272,6 +277,8 @@ TABLES: dict[str, list[Row]] = {
     "python": [
         Compared("word count by `yield word, 1`, 140 MB of real text", FUNCTIONS, "wordcount", "multiprocessing"),
         Compared("the same with `casefold()`, in the interpreter", FUNCTIONS, "untranslated", "multiprocessing"),
+        Compared("word count by `findall()` and `lower()`, the same text", MAPPERS, "findall", "multiprocessing"),
+        Compared('word count of `field("text")`, the same text in `.jsonl.gz`', MAPPERS, "column", "multiprocessing"),
         Compared("word count by `yield word, 1`, 256 MiB of synthetic text", PYTHON_COUNT),
         Compared("the same", PYTHON_COUNT_OTHERS, peer="Dask"),
         Compared("the same", PYTHON_COUNT_OTHERS, peer="PySpark"),
