@@ -117,11 +117,14 @@ class Translation:
             callee = Constant(called, function.__name__)
             self._inliner.call_of(callee, arguments, {}, None).emit(kind, consume, element)
             return
-        name = function.__name__ if function else called.__name__ if isinstance(called, _BUILT_IN) else ""
+        if function is None and not issubclass(type(called), _BUILT_IN):
+            raise Untranslatable(f"it is a {type(called).__name__} object, and not a plain function")
+        name = called.__name__
         translation = library.function_of(Constant(called, name))
         if translation is None:
-            what = "a library function outside the subset" if name else f"a {type(called).__name__} object"
-            raise Untranslatable(f"it is {what}" if name else f"it is {what}, and not a plain function")
+            raise Untranslatable(
+                "it is a class" if isinstance(called, type) else "this library function runs in Python"
+            )
         result = library.call(translation, name, arguments, {})
         if kind == "filter":
             rejected = Label()

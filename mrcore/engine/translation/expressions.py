@@ -54,7 +54,6 @@ _COMPARISONS: dict[type, tuple[str, bool, bool]] = {
     ast.Is: ("EQUAL", False, True),  # only with None
     ast.IsNot: ("EQUAL", False, False),
 }
-_STR = "".__class__  # the program may have replaced the built-in name
 _DATA_TYPES = (*COLLECTIONS, dict, str, bytes, int, float, type(None))
 _CONSTRUCTS: dict[type, str] = {
     ast.BinOp: "a bitwise or matrix operator",
@@ -142,9 +141,10 @@ class Expressions:
             case ast.JoinedStr(parts):
                 return program.compute("JOIN", Constant(""), tuple([self.value(part) for part in parts]), kind="text")
             case ast.FormattedValue(operand, -1, None):
-                return self.call(Constant(_STR, "str"), [self.value(operand)])
+                return self._inliner.library.to_str(self.value(operand), "an f-string")
             case ast.Call():
-                return self._result(self.start_call(node))
+                started = self.start_call(node)
+                return started if isinstance(started, Register | Static | tuple) else started.result()
             case ast.Subscript(container, index):
                 return self._subscript(self.value(container), index)
             case ast.BinOp(left, operator, right) if type(operator) in _ARITHMETIC:
@@ -414,21 +414,11 @@ class Expressions:
         assert isinstance(callee, Constant)
         return self._inliner.call_of(callee, arguments, keywords, self._call)
 
-    def call(self, callee: Constant, arguments: Sequence[Value]) -> Value:
-        """Emits the call of a function that :class:`Library` translates, and returns its result."""
-        library = self._inliner.library
-        translation = library.function_of(callee)
-        assert translation is not None
-        return library.call(translation, callee.name, arguments, {})
-
     def iterator_or_value(self, node: ast.expr) -> Value:
         """Like :meth:`value`, but accepts a generator expression. Its variables must not change before it is read."""
         if isinstance(node, ast.GeneratorExp):
             return build_iterator(self.program, "a generator expression", functools.partial(self.comprehension, node))
         return self.value(node)
-
-    def _result(self, started: Call | Value) -> Value:
-        return started if isinstance(started, Register | Static | tuple) else started.result()
 
 
 def _constant_items(items: Sequence[Value]) -> tuple[object, ...] | None:

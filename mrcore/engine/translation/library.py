@@ -80,9 +80,9 @@ class Library:
         else:
             is_method_of_sequence = attribute in ("count", "index") and kind_of(receiver) in (*LISTS, "tuple")
             is_supported = not isinstance(receiver, Static) and not is_method_of_sequence
-        return (
-            functools.partial(_METHODS[attribute], self, receiver) if is_supported and attribute in _METHODS else None
-        )
+        if not is_supported or attribute not in _METHODS:
+            return None
+        return functools.partial(_METHODS[attribute], self, receiver)
 
     def call(
         self, translation: Callable[..., Value], name: str, arguments: Sequence[Value], keywords: Mapping[str, Value]
@@ -178,8 +178,12 @@ class Library:
         return self._program.compute("TO_FLOAT", operand)
 
     def _str(self, operand: Value, /) -> Value:
+        return self.to_str(operand, "str()")
+
+    def to_str(self, operand: Value, construct: str) -> Value:
+        """Emits the conversion of a scalar to a str, for ``str()`` or an f-string."""
         if kind_of(operand) in (*LISTS, "tuple", "json"):
-            raise OtherArguments
+            raise Untranslatable(f"a collection in {construct}")
         return self._program.compute("TO_STR", operand, kind="text")
 
     def _list(self, items: Value, /) -> Value:
@@ -214,10 +218,9 @@ class Library:
 
         # Programs change the results of loads() by replacing this decoder, although it is not documented.
         decoder: Any = self._bindings.watch(lambda: vars(json).get("_default_decoder"))
-        hooks = [
-            getattr(decoder, name, None) for name in ("object_hook", "object_pairs_hook", "parse_float", "parse_int")
-        ]
-        if type(decoder) is not json.JSONDecoder or hooks != [None, None, float, int]:
+        defaults = vars(json.JSONDecoder())
+        options = defaults.keys() - {"scan_once", "memo"}  # these two are the decoder's own state
+        if type(decoder) is not json.JSONDecoder or any(vars(decoder).get(name) != defaults[name] for name in options):
             raise Untranslatable("json.loads(), whose decoder the program has replaced")
         return self._program.compute("PARSE_JSON", text, kind="json")
 

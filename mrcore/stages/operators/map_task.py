@@ -496,7 +496,9 @@ def _scan(task: MapTask, program: Program, sink: Sink) -> tuple[int, int]:
         from mrcore.stages.operators.translated_feeds import translated_column_feed
 
         if (column_feed := translated_column_feed(task, source, chain, sink)) is not None:
-            counts = _run_rows(task, source, column_feed)
+            # For whole rows, pyarrow's reader makes only Python objects, and leaves the columns empty.
+            in_columns = replace(source, whole=False) if isinstance(source.form, Columnar) else source
+            counts = _run_rows(task, in_columns, column_feed)
             _report_translation(task, column_feed.rejected_rows + column_feed.passed_rows, column_feed.translated)
             return counts
     feed: ElementFeed | RowBatches | RowFeed

@@ -11,6 +11,7 @@ import sys
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.operators.pairs import GroupPairs
+from mrcore.engine.operators.program import RowFeeding
 from mrcore.engine.operators.row_spec import columns_after
 from mrcore.engine.tracers import is_traced
 from mrcore.errors import UsageError
@@ -22,7 +23,6 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from mrcore.engine.operators import Operator
-    from mrcore.engine.operators.row_spec import RowStep
     from mrcore.engine.operators.user_functions import FunctionSource
     from mrcore.engine.translation.assembler import Untranslatable
     from mrcore.plan.physical.stages import Source, Stage
@@ -54,10 +54,9 @@ def decide_translation(stage: Stage, source: Source) -> Decision:
         operators = source.operators
         obstacle = _general_obstacle(stage) or _text_obstacle(source.read)
     elif isinstance(source.read, Rows | MaterializedRows) and source.row_batches is None and _ends_in_pairs(stage):
-        feeding = fusion.feeding(source)
-        native_steps = () if feeding is None else feeding.steps
-        operators = source.operators[len(native_steps) + 1 :]
-        obstacle = _general_obstacle(stage) or _column_obstacle(source, native_steps)
+        feeding = fusion.feeding(source) or RowFeeding(())
+        operators = source.operators[len(feeding.steps) + 1 :]
+        obstacle = _general_obstacle(stage) or _column_obstacle(source, feeding)
     else:
         return Decision()
     if obstacle:
@@ -101,15 +100,21 @@ def _text_obstacle(text: Text) -> str:
     return ""
 
 
-def _column_obstacle(source: Source, native_steps: Sequence[RowStep]) -> str:
+def _column_obstacle(source: Source, feeding: RowFeeding) -> str:
     """Returns why the functions after the native steps do not get the strings of one column, or "" if they do."""
     from mrcore.engine.operators.row_conversions import ColumnValues
 
-    field = source.operators[len(native_steps)]
-    if not isinstance(field, ColumnValues):
+    first, *later = source.operators[len(feeding.steps) :]
+    if not isinstance(first, ColumnValues):
+        if any(isinstance(operator, ColumnValues) for operator in later):
+            return "a step before field() runs in Python"
         return "the functions get whole rows: pass them one text column with field()"
-    types = {column.name: column.type for column in columns_after(fusion.scanned(source).columns, tuple(native_steps))}
-    return "" if types.get(field.name) == "string" else f"{field.describe()} is not a column of type string"
+    columns = columns_after((*fusion.scanned(source).columns, *feeding.inner), feeding.steps)
+    if any(column.name == first.name and column.type == "string" for column in columns if column not in feeding.inner):
+        return ""
+    if "." in first.name:
+        return f"{first.describe()} may be inside an object: make it a column first, with select(text=mr.col(...))"
+    return f"{first.describe()} is not a column of type string"
 
 
 def _own_obstacles(operators: Sequence[Operator], other_code: str) -> tuple[str, ...]:

@@ -184,12 +184,13 @@ def test_library_functions_are_recognized_by_what_they_are():
     check_translated([("flat_map", re.compile(r"\w+").findall), ("filter", str.isalpha), ("key_by", len)])
     imitation = "import functools, json\n@functools.wraps(json.loads)\ndef f(line): return line, 1"
     check_translated([("map", defined(imitation)["f"])])
-    with pytest.raises(Untranslatable, match="it is a library function outside the subset"):
+    with pytest.raises(Untranslatable, match="this library function runs in Python"):
         translation_of([("map", json.dumps)])
 
 
-def test_a_replaced_json_decoder_is_left_to_cpython(monkeypatch):
-    monkeypatch.setattr(json, "_default_decoder", json.JSONDecoder(parse_float=str))
+@pytest.mark.parametrize("option", ["parse_float", "parse_constant", "object_hook"])
+def test_a_replaced_json_decoder_is_left_to_cpython(monkeypatch, option):
+    monkeypatch.setattr(json, "_default_decoder", json.JSONDecoder(**{option: str}))
     with pytest.raises(Untranslatable, match="whose decoder the program has replaced"):
         translation_of([("map", json.loads), ("map", lambda row: (row["a"], 1))])
 

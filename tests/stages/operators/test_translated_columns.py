@@ -47,10 +47,15 @@ def rows():
 def written(rows, folder, name):
     """Writes the rows with other libraries than mrcore, and returns their dataset."""
     path = folder / name
-    if name.endswith(".parquet"):
-        parquet = pytest.importorskip("pyarrow.parquet")
-        parquet.write_table(pytest.importorskip("pyarrow").Table.from_pylist(rows), path, row_group_size=1100)
+    if name.endswith(".parquet"):  # only pyarrow reads Brotli, as it reads all Arrow files
+        table = pytest.importorskip("pyarrow").Table.from_pylist(rows)
+        pytest.importorskip("pyarrow.parquet").write_table(table, path, row_group_size=1100, compression=path.stem)
         return mr.read_parquet(path)
+    if name.endswith(".arrow"):
+        pytest.importorskip("pyarrow.feather").write_feather(
+            pytest.importorskip("pyarrow").Table.from_pylist(rows), path
+        )
+        return mr.read_ipc(path)
     text = "".join(f"{json.dumps(row)}\n" for row in rows).encode()
     path.write_bytes(gzip.compress(text, 1) if name.endswith(".gz") else text)
     return mr.read_jsonl(path)
@@ -60,7 +65,17 @@ def counts_of(rows):
     return Counter(word for row in rows for word in (row["text"] or "").lower().split())
 
 
-@pytest.mark.parametrize(("name", "workers"), [("in.jsonl", 0), ("in.jsonl.gz", 0), ("in.parquet", 0), ("in.jsonl", 2)])
+@pytest.mark.parametrize(
+    ("name", "workers"),
+    [
+        ("in.jsonl", 0),
+        ("in.jsonl.gz", 0),
+        ("snappy.parquet", 0),
+        ("brotli.parquet", 0),
+        ("in.arrow", 0),
+        ("in.jsonl", 2),
+    ],
+)
 def test_the_class_of_the_readme_counts_the_words_of_a_column(rows, tmp_path, name, workers):
     counts = written(rows, tmp_path, name).field("text").map_reduce(WordCount)
     assert "field('text') [translated] ▸ map(WordCount.map) [translated]" in counts.explain()
@@ -69,7 +84,7 @@ def test_the_class_of_the_readme_counts_the_words_of_a_column(rows, tmp_path, na
     assert (result.used["records_translated"], result.used["records_fallback"]) == (ROWS - 1, 1)
 
 
-@pytest.mark.parametrize("name", ["in.jsonl", "in.parquet"])
+@pytest.mark.parametrize("name", ["in.jsonl", "snappy.parquet", "brotli.parquet"])
 def test_native_steps_may_come_before_the_column(rows, tmp_path, name, monkeypatch):
     selected = written(rows, tmp_path, name).filter(mr.col("id") % 3 == 0).select(body=mr.col("text"))
     results = []
@@ -84,6 +99,20 @@ def test_native_steps_may_come_before_the_column(rows, tmp_path, name, monkeypat
     assert (translated.used["records_translated"], translated.used["records_fallback"]) == (ROWS // 3, 0)
 
 
+@pytest.mark.parametrize("name", ["in.jsonl", "snappy.parquet", "brotli.parquet", "in.arrow"])
+def test_the_column_may_be_the_only_one(tmp_path, name):
+    texts = written([{"text": "a b"}, {"text": None}, {"text": "b"}], tmp_path, name).field("text")
+    result = texts.map_reduce(WordCount).run(executor=mr.Inline())
+    assert (dict(result.read()), result.used["records_translated"]) == ({"a": 1, "b": 2}, 3)
+
+
+def test_a_nested_field_must_be_selected_as_a_column(tmp_path):
+    table = written([{"page": {"text": "a b"}}], tmp_path, "in.jsonl")
+    assert "make it a column first, with select(" in table.field("page.text").map_reduce(WordCount).explain()
+    result = table.select(text=mr.col("page.text")).field("text").map_reduce(WordCount).run(executor=mr.Inline())
+    assert (dict(result.read()), result.used["records_translated"]) == ({"a": 1, "b": 1}, 1)
+
+
 def test_a_filter_may_read_a_nested_field(rows, tmp_path):
     even = written(rows, tmp_path, "in.jsonl").filter(mr.col("meta.even"))
     result = even.field("text").map_reduce(WordCount).run(executor=mr.Inline())
@@ -91,7 +120,7 @@ def test_a_filter_may_read_a_nested_field(rows, tmp_path):
     assert result.used["records_fallback"] == 1
 
 
-@pytest.mark.parametrize("name", ["in.jsonl", "in.parquet"])
+@pytest.mark.parametrize("name", ["in.jsonl", "snappy.parquet", "brotli.parquet"])
 def test_errors_and_skipped_records_name_the_same_rows(tmp_path, name, monkeypatch):
     numbers = [{"id": number, "text": "x" if number % 1000 == 700 else str(number)} for number in range(ROWS)]
     numbers[5]["text"] = None
