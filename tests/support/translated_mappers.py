@@ -60,7 +60,7 @@ class Task:
         if machine is None:
             self.feed = RecordFeed(chain, encoding=encoding)
         else:
-            recheck = bindings.have_same_items if bindings and bindings.may_change_in_fallback else None
+            recheck = bindings and bindings.complete_comparison()[0]
             self.feed = MapperFeed(chain, encoding=encoding, machine=machine, is_current=lambda: True, recheck=recheck)
 
     def spill(self):

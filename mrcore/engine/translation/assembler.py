@@ -29,10 +29,12 @@ class Untranslatable(Exception):
     Attributes:
         line: the construct's line number in its file, or 0 if it has none.
         function: the function that has this line, if the operator's function calls it. Otherwise it is empty.
+        operator: that operator, if the construct belongs to one.
     """
 
     line = 0
     function = ""
+    operator: object = None
 
 
 class OtherArguments(Exception):

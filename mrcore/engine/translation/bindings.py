@@ -3,7 +3,7 @@
 The translator treats them all as constants. Translated code cannot change them, but three kinds of Python code could:
 
 - A partitioner or a combiner runs while the machine's pairs are written, when later records have already been mapped.
-  What it could change is refused.
+  What it could change is refused, except that a combiner is trusted not to replace functions and methods.
 - Code that the translator skips, such as an ``except`` block, runs when a record falls back. Everything is then
   compared before the machine continues.
 - Another thread can run at any time. A quick comparison at each step of a task's progress notices most such changes.
@@ -13,11 +13,12 @@ from __future__ import annotations
 
 import operator
 import re
-from types import FunctionType, MemberDescriptorType, MethodType, ModuleType, SimpleNamespace
+from types import BuiltinFunctionType, FunctionType, MemberDescriptorType, MethodType, ModuleType, SimpleNamespace
 from typing import Any, cast
 
 from mrcore.engine.translation.assembler import VALUES_MAX, Untranslatable, too_many_constants
 from mrcore.engine.translation.constants import SET_UP_LATER, Constant
+from mrcore.engine.translation.sources import declared_variables, is_standard
 from mrcore.engine.udf.function_parts import cell_content
 
 TYPE_CHECKING = False
@@ -51,7 +52,7 @@ class Bindings:
         self._other_code = other_code
         self._jobs_to_set_up = jobs_to_set_up
         self._bindings: list[tuple[Callable[[], object], object]] = []
-        self._copies: list[tuple[Any, Any]] = []  # each list or set, and a copy of it
+        self._collections: list[tuple[Any, int]] = []  # each list or set, and its length
         self.set_up_later: list[str] = []
         self.skipped_count = 0
         self.has_update = False
@@ -65,7 +66,7 @@ class Bindings:
             variables: the names declared ``global`` or ``nonlocal`` in the function's file, which are not constants.
         """
         if name in variables:
-            raise Untranslatable(f"{name}, which a function declares global or nonlocal")
+            raise _declared(name)
         cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
         if name in cells:
             return self._variable(name, lambda: cell_content(cells[name], _UNDEFINED))
@@ -81,29 +82,34 @@ class Bindings:
         if holder is SET_UP_LATER:
             return Constant(SET_UP_LATER, name)
         if type(holder) is ModuleType:
+            if self._other_code and attribute in declared_variables(holder):
+                raise _declared(name)
             return self._variable(name, lambda: vars(holder).get(attribute, _UNDEFINED))
         if type(holder) is re.Pattern or holder is str or holder is bytes:  # these cannot change
             return Constant(self._defined(name, getattr(holder, attribute, _UNDEFINED)), name)
         if type(holder).__getattribute__ not in _PLAIN_LOOKUPS:
-            raise Untranslatable(f"{name}, an attribute of a {type(holder).__name__} object")
+            raise Untranslatable(f"{name}, an attribute of an object of type {type(holder).__name__}")
         stored = self.watch(lambda: _stored_attribute(holder, attribute)[0])
-        value = _bound(holder, stored, name) if _stored_attribute(holder, attribute)[1] else stored
-        if self._other_code and not callable(value):
-            raise Untranslatable(f"{name}, which {self._other_code} could change")
+        is_in_class = _stored_attribute(holder, attribute)[1]
+        value = _bound(holder, stored, name) if is_in_class else stored
+        if self._other_code == PARTITIONER:
+            raise _changed_by_partitioner(name)
+        if self._other_code and not (is_in_class and callable(value)):
+            raise Untranslatable(f"{name}, which {self._other_code} could change: use a global constant")
         if (value is _UNDEFINED or value is None) and any(holder is job for job in self._jobs_to_set_up):
             self.set_up_later.append(name)
             return Constant(SET_UP_LATER, name)
         return self.constant(self._defined(name, value), name)
 
     def constant(self, value: object, name: str) -> Constant:
-        """Returns an object from outside as a constant. A list or a set is copied, for :meth:`have_same_items`."""
-        if (type(value) is set or type(value) is list) and not any(value is items for items, _ in self._copies):
+        """Returns an object from outside as a constant, and notes it if it is a list or a set."""
+        if (type(value) is set or type(value) is list) and not any(value is items for items, _ in self._collections):
             if self._other_code:
                 remedy = f"use a {'frozenset' if type(value) is set else 'tuple'}"
                 raise Untranslatable(f"{name}, a {type(value).__name__} that {self._other_code} could change: {remedy}")
             if len(value) > VALUES_MAX:
                 raise too_many_constants()
-            self._copies.append((value, value.copy()))
+            self._collections.append((value, len(value)))
         return Constant(value, name)
 
     def watch(self, read: Callable[[], object]) -> object:
@@ -115,8 +121,8 @@ class Bindings:
     def _variable(self, name: str, read: Callable[[], object]) -> Constant:
         value = self._defined(name, self.watch(read))
         # A combiner could rebind a variable only through globals() or setattr(), and how often it runs is not promised.
-        if self._other_code == PARTITIONER and not callable(value) and type(value) is not ModuleType:
-            raise Untranslatable(f"{name}, which the partitioner could change between two pairs")
+        if self._other_code == PARTITIONER and not _is_library_name(value):
+            raise _changed_by_partitioner(name)
         return self.constant(value, name)
 
     def _defined(self, name: str, value: object) -> object:
@@ -126,33 +132,46 @@ class Bindings:
 
     # ---- comparing
 
-    @property
-    def may_change_in_fallback(self) -> bool:
-        """Whether a record that runs in CPython could change what the program reads."""
-        return self.skipped_count > 0 or (self.has_update and bool(self._copies))
-
-    @property
-    def comparison_bytes(self) -> int:
-        """The bytes of input that a Python mapper processes in about the time of :meth:`have_same_items`."""
-        member_count = sum([len(copy) for _, copy in self._copies])
-        return len(self._bindings) * _BYTES_PER_BINDING + member_count // _MEMBERS_PER_BYTE
-
     def are_unchanged(self) -> bool:
         """Returns whether every name is still bound to the same object, and every list or set has the same length."""
         for read, value in self._bindings:
             if read() is not value:
                 return False
-        return not self._copies or all(len(items) == len(copy) for items, copy in self._copies)
+        return not self._collections or all(len(items) == length for items, length in self._collections)
 
-    def have_same_items(self) -> bool:
-        """Like :meth:`are_unchanged`, but also compares the items of the lists and sets."""
-        if not self.are_unchanged():
-            return False
-        for items, copy in self._copies:
+    def complete_comparison(self) -> tuple[Callable[[], bool] | None, int]:
+        """Returns a function like :meth:`are_unchanged` that also compares the items of collections, and its cost.
+
+        The function is None if no record that runs in CPython can change what the program reads. The cost is the bytes
+        of input that a Python mapper processes in the time of one call.
+        """
+        if not self.skipped_count and not (self.has_update and self._collections):
+            return None, 0
+        copies = [(items, items.copy()) for items, _ in self._collections]
+
+        def is_same() -> bool:
             # Equal lists may differ, as [1] and [1.0] do. Equal sets give the same results for `in`.
-            if not (items == copy if type(items) is set else all(map(operator.is_, items, copy))):
-                return False
-        return True
+            return self.are_unchanged() and all(
+                items == copy if type(items) is set else all(map(operator.is_, items, copy)) for items, copy in copies
+            )
+
+        member_count = sum([length for _, length in self._collections])
+        return is_same, len(self._bindings) * _BYTES_PER_BINDING + member_count // _MEMBERS_PER_BYTE
+
+
+def _declared(name: str) -> Untranslatable:
+    return Untranslatable(f"{name}, which a function declares global or nonlocal")
+
+
+def _changed_by_partitioner(name: str) -> Untranslatable:
+    return Untranslatable(f"{name}, which the partitioner could change between two pairs")
+
+
+def _is_library_name(value: object) -> bool:
+    """Whether a value is a module, a class, or a function that is not the user's, such as ``len`` or ``json.loads``."""
+    if type(value) is FunctionType:
+        return is_standard(value)
+    return type(value) in (ModuleType, type, BuiltinFunctionType)
 
 
 def _stored_attribute(holder: object, attribute: str) -> tuple[object, bool]:

@@ -14,8 +14,7 @@ from mrcore.engine.translation.bindings import PARTITIONER, Bindings
 from mrcore.engine.translation.constants import Constant
 from mrcore.engine.translation.expressions import Expressions
 from mrcore.engine.translation.inlining import Inliner, plain_function
-from mrcore.engine.translation.library import is_standard
-from mrcore.engine.translation.sources import Sources
+from mrcore.engine.translation.sources import Sources, is_standard
 from mrcore.engine.translation.statements import Body, flatten_value
 
 TYPE_CHECKING = False
@@ -105,8 +104,12 @@ class Translation:
             definition = cast("ast.FunctionDef", ast.parse(f"def function(element): {body}").body[0])
             scope = Expressions(self._inliner, None, ("element", "key", "value"), Constant)
             Body(definition, scope, operator.kind, take_result).translate({"element": element}, element)
-        else:
+            return
+        try:
             self._call(_function_of(operator), operator.kind, take_result, element)
+        except Untranslatable as error:
+            error.operator = error.operator or operator
+            raise
 
     def _call(self, called: Any, kind: str, consume: Consumer, element: Value) -> None:
         """Emits the call of an operator's function: the user's, or one such as ``str.split`` or ``json.loads``."""
@@ -118,7 +121,7 @@ class Translation:
             self._inliner.call_of(callee, arguments, {}, None).emit(kind, consume, element)
             return
         if function is None and not issubclass(type(called), _BUILT_IN):
-            raise Untranslatable(f"it is a {type(called).__name__} object, and not a plain function")
+            raise Untranslatable(f"it is an object of type {type(called).__name__}, and not a plain function")
         name = called.__name__
         translation = library.function_of(Constant(called, name))
         if translation is None:

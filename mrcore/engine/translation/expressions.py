@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ast
 import functools
+import re
 import sys
 
 from mrcore.engine.translation.assembler import LISTS, Label, Register, Static, Untranslatable, common_kind, kind_of
@@ -149,6 +150,10 @@ class Expressions:
                 return self._subscript(self.value(container), index)
             case ast.BinOp(left, operator, right) if type(operator) in _ARITHMETIC:
                 return self._arithmetic(_ARITHMETIC[type(operator)], self.value(left), self.value(right))
+            case ast.BinOp(left, ast.BitOr(), right):
+                match self.value(left), self.value(right):
+                    case Constant(value=re.RegexFlag() as first), Constant(value=re.RegexFlag() as second):
+                        return Constant(first | second, "the flags")
             case ast.UnaryOp(ast.Not(), operand):
                 return program.compute("NOT", self.value(operand))
             case ast.UnaryOp(ast.USub() | ast.UAdd() as sign, operand):
@@ -252,6 +257,8 @@ class Expressions:
     def _arithmetic(self, operation: str, left: Value, right: Value) -> Value:
         """Emits a binary arithmetic operation. Raises Untranslatable for operand types that it does not support."""
         kinds = {kind_of(left), kind_of(right)}
+        if operation == "REMAINDER" and kind_of(left) == "text":
+            raise Untranslatable("formatting with %: use an f-string")
         if kinds & {*LISTS, "tuple"}:
             raise Untranslatable("arithmetic on a list or a tuple")
         if "text" in kinds and operation != "ADD":

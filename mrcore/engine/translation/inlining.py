@@ -11,8 +11,9 @@ from types import FunctionType, MethodType
 from mrcore.engine.translation.assembler import Assembler, Untranslatable, common_kind, kind_of
 from mrcore.engine.translation.constants import Constant
 from mrcore.engine.translation.expressions import Expressions
-from mrcore.engine.translation.library import Library, is_standard
+from mrcore.engine.translation.library import Library
 from mrcore.engine.translation.loops import build_iterator
+from mrcore.engine.translation.sources import is_standard
 from mrcore.engine.translation.statements import Body
 from mrcore.engine.udf.installed import is_installed
 
@@ -109,7 +110,7 @@ class Call:
         try:
             body.translate(self._arguments, element)
         except Untranslatable as error:
-            if not error.line:
+            if not error.line and error.operator is None:  # otherwise it belongs to a later operator
                 error.line = (scope.line or self._definition.lineno) + self._source.line_offset
                 error.function = self._description()
             raise

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import functools
 import inspect
-import os
 import re
 from types import BuiltinFunctionType, FunctionType, MethodDescriptorType, ModuleType
 from typing import Any
@@ -17,6 +16,7 @@ from mrcore.engine.translation.assembler import LISTS, Label, OtherArguments, St
 from mrcore.engine.translation.constants import SET_UP_LATER, Constant, known_value
 from mrcore.engine.translation.loops import ListIterator, Range, as_list
 from mrcore.engine.translation.patterns import Patterns
+from mrcore.engine.translation.sources import is_standard
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -35,7 +35,6 @@ _NEWLINE = Constant("\n")
 _UTF8 = Constant("utf-8")
 _STRICT = Constant("strict")
 _IMMUTABLE_TYPE = 1 << 8  # Py_TPFLAGS_IMMUTABLETYPE, which no class statement sets
-_STANDARD_LIBRARY = os.path.dirname(os.__file__) + os.sep
 
 
 class TextFile(Static):
@@ -219,7 +218,7 @@ class Library:
         # Programs change the results of loads() by replacing this decoder, although it is not documented.
         decoder: Any = self._bindings.watch(lambda: vars(json).get("_default_decoder"))
         defaults = vars(json.JSONDecoder())
-        options = defaults.keys() - {"scan_once", "memo"}  # these two are the decoder's own state
+        options = [name for name in defaults if name not in ("scan_once", "memo")]  # these are a decoder's state
         if type(decoder) is not json.JSONDecoder or any(vars(decoder).get(name) != defaults[name] for name in options):
             raise Untranslatable("json.loads(), whose decoder the program has replaced")
         return self._program.compute("PARSE_JSON", text, kind="json")
@@ -295,12 +294,6 @@ _FUNCTIONS: dict[str, Callable[..., Value]] = {
 def is_supported_builtin(name: str) -> bool:
     """Whether the built-in function of this name is translated."""
     return f"builtins.{name}" in _FUNCTIONS
-
-
-def is_standard(function: FunctionType) -> bool:
-    """Whether a Python function belongs to the standard library."""
-    path = function.__code__.co_filename
-    return path.startswith((_STANDARD_LIBRARY, "<frozen ")) and "-packages" + os.sep not in path
 
 
 def _standard_name(function: Any) -> str:

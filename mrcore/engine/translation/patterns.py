@@ -77,7 +77,7 @@ class Patterns:
         key = "findall", pattern.value
         if key not in self._operands:
             if (found := class_for_findall(pattern.value)) is None:
-                raise _refusal(pattern, name, ", whose pattern is not a run of one character class")
+                raise _refusal(pattern, name, ", whose matches are not always the whole runs of one character class")
             self._add(key, found.finder, found.has_newline)
         return self._program.compute("FIND_RUNS", string, *self._operands[key], kind="texts")
 

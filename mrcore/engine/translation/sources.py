@@ -14,8 +14,8 @@ import linecache
 import os
 import re
 import warnings
-from types import CodeType, FunctionType
-from typing import TypeAlias
+from types import CodeType, FunctionType, ModuleType
+from typing import Any, TypeAlias
 
 from mrcore.engine.operators.user_functions import FunctionSource
 from mrcore.engine.translation.assembler import Untranslatable
@@ -30,6 +30,7 @@ _Source: TypeAlias = tuple[str, int, tuple[str, ...]]  # the fields of a Functio
 _CHANGED = "its source does not match its code, perhaps after an edit"
 _NOT_STANDALONE = "its code depends on where it is defined, as a private name such as __weight does in a class"
 _BEHAVIOUR_FLAGS = 0x3AF  # the bits of co_flags that affect behaviour; the others record nesting and __future__ imports
+_STANDARD_LIBRARY = os.path.dirname(os.__file__) + os.sep
 _DECLARATION = r"(?m)(?:^|[:;])[ \t]*(?:global|nonlocal)[ \t]+((?:[\w, \t]|\\\n)+)"
 
 
@@ -60,21 +61,43 @@ class Sources:
         raise Untranslatable(_CHANGED)
 
 
+def is_standard(function: FunctionType) -> bool:
+    """Whether a Python function belongs to the standard library."""
+    path = function.__code__.co_filename
+    return path.startswith((_STANDARD_LIBRARY, "<frozen ")) and "-packages" + os.sep not in path
+
+
+def declared_variables(module: ModuleType) -> tuple[str, ...]:
+    """Returns the names that a module's file declares ``global`` or ``nonlocal``, and none if it has no such file."""
+    path = vars(module).get("__file__")
+    if type(path) is not str or not path.endswith(".py"):
+        return ()
+    return _variables_in(_text_of(path, vars(module)))
+
+
+def _variables_in(text: str) -> tuple[str, ...]:
+    declarations = re.findall(_DECLARATION, text) if "global" in text or "nonlocal" in text else []
+    return tuple(" ".join(declarations).replace(",", " ").replace("\\", " ").split())
+
+
+def _text_of(path: str, namespace: dict[str, Any]) -> str:
+    """Returns the text of a file, a notebook cell or a job file through ``linecache``, or else an empty string."""
+    if os.path.isfile(path) or not os.path.exists(path):  # reading a pipe again could block
+        with contextlib.suppress(Exception):  # the module's loader may be arbitrary user code
+            linecache.checkcache(path)
+            return "".join(linecache.getlines(path, namespace))
+    return ""
+
+
 def _place_of(function: FunctionType) -> tuple[str, str]:
     return str(function.__globals__.get("__name__")), function.__code__.co_name
 
 
 def _find_source(function: FunctionType) -> _Source:
-    """Returns a function's verified source, from its file or (for notebooks and job files) from ``linecache``."""
-    path = function.__code__.co_filename
-    lines: list[str] = []
-    if os.path.isfile(path) or not os.path.exists(path):  # reading a pipe again could block
-        with contextlib.suppress(Exception):  # the module's loader may be arbitrary user code
-            linecache.checkcache(path)
-            lines = linecache.getlines(path, function.__globals__)
-    if not lines:
+    """Returns a function's verified source."""
+    text = _text_of(function.__code__.co_filename, function.__globals__)
+    if not text:
         raise Untranslatable("it has no source, as under %time or python -c: define it in a plain cell or a file")
-    text = "".join(lines)
     source = _source_in(text, function.__code__)
     if source is None:
         raise Untranslatable(_NOT_STANDALONE if _compiles_to(text, function.__code__) else _CHANGED)
@@ -88,8 +111,6 @@ def _source_in(text: str, code: CodeType) -> _Source | None:
     module = _parse(text)
     if module is None:
         return None
-    declarations = re.findall(_DECLARATION, text) if "global" in text or "nonlocal" in text else []
-    variables = tuple(" ".join(declarations).replace(",", " ").replace("\\", " ").split())
     lines = text.split("\n")
     candidates = _candidates(module, code.co_firstlineno)
     # CPython compiles `name.method()` differently if the module imports the name, but not in a notebook cell. Try both.
@@ -98,7 +119,7 @@ def _source_in(text: str, code: CodeType) -> _Source | None:
         for candidate in candidates:
             standalone = f"{imports}\n{_enclosed(candidate, lines, code.co_freevars)}\n"
             if (definition := _definition_of(standalone, code)) is not None:
-                return standalone, candidate.lineno - definition.lineno, variables
+                return standalone, candidate.lineno - definition.lineno, _variables_in(text)
     return None
 
 

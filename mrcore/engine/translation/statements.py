@@ -44,10 +44,7 @@ class Body:
         self._is_flat = kind in ("flat_map", "map_record")
         self._consume = consume
         self._is_generator = is_generator
-        nodes = ast.walk(definition)
-        self._assignment_targets = [
-            node.id for node in nodes if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)
-        ]
+        self._assignment_targets = _assigned_names(definition)
         self._variables: dict[str, Register] = {}
         self._loops: list[tuple[Label, Label]] = []  # the targets of `continue` and `break` for each enclosing loop
         self._accepted = Label()  # the jump target for an element that a filter accepts
@@ -112,7 +109,8 @@ class Body:
                 self._skip([ast.Expr(handler.type) for handler in handlers if handler.type and _has_call(handler.type)])
                 return self._block([*body, *orelse])
             case ast.Assert(condition, message):
-                self._fall_back_unless(condition)
+                if __debug__:  # the function has been compiled with this process's setting
+                    self._fall_back_unless(condition)
                 self._skip([ast.Expr(message)] if message else [])
             case ast.Raise():
                 self._skip([statement])
@@ -307,6 +305,14 @@ def flatten_value(program: Assembler, result: Value, consume: Consumer) -> None:
     items = iterable(program, result) if kind_of(result) == "text" or isinstance(result, Range) else result
     item = program.register()
     write_loop(program, items, item, lambda next_item: consume(item), is_item_kept=False)
+
+
+def _assigned_names(node: ast.AST) -> list[str]:
+    """Returns a function's variable once for each assignment to it. A comprehension has variables of its own."""
+    if isinstance(node, ast.Name):
+        return [node.id] if isinstance(node.ctx, ast.Store) else []
+    children = [] if isinstance(node, ast.comprehension) else ast.iter_child_nodes(node)
+    return [name for child in children for name in _assigned_names(child)]
 
 
 def _has_call(node: ast.expr) -> bool:

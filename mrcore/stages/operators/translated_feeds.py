@@ -78,15 +78,15 @@ def _mapper_feed(
         )
     except Untranslatable:
         return None
-    bindings = translation.bindings
+    recheck, recheck_bytes = translation.bindings.complete_comparison()
     return MapperFeed(
         chain,
         tokenizer,
         lower,
         encoding,
         machine=Machine(translation.program.instructions(), translation.program.initial_values, task.spec.memory),
-        is_current=bindings.are_unchanged,
-        recheck=bindings.have_same_items if bindings.may_change_in_fallback else None,
-        recheck_bytes=bindings.comparison_bytes if bindings.may_change_in_fallback else 0,
+        is_current=translation.bindings.are_unchanged,
+        recheck=recheck,
+        recheck_bytes=recheck_bytes,
         cell=task.page.cell,
     )

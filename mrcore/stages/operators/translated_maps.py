@@ -69,7 +69,7 @@ def decide_translation(stage: Stage, source: Source) -> Decision:
     try:
         translation = Translation(operators, other_code=other_code)
     except Untranslatable as error:
-        return Decision(obstacles=_own_obstacles(operators, other_code) or (_describe(error),))
+        return Decision(obstacles=_obstacles(operators, other_code, error))
     return Decision(tuple(translation.sources.found), set_up_later=tuple(translation.bindings.set_up_later))
 
 
@@ -117,19 +117,26 @@ def _column_obstacle(source: Source, feeding: RowFeeding) -> str:
     return f"{first.describe()} is not a column of type string"
 
 
-def _own_obstacles(operators: Sequence[Operator], other_code: str) -> tuple[str, ...]:
-    """Translates each operator in isolation, and describes the first untranslatable construct of each that fails."""
+def _obstacles(operators: Sequence[Operator], other_code: str, first_error: Untranslatable) -> tuple[str, ...]:
+    """Describes the first untranslatable construct of each operator, given the error of the whole chain.
+
+    The other operators are translated in isolation to find theirs.
+    """
     from mrcore.engine.translation.assembler import Untranslatable
     from mrcore.engine.translation.chain import Translation
 
     obstacles = []
     for operator in operators:
-        try:
-            Translation([operator], other_code=other_code, is_alone=True)
-        except Untranslatable as error:
-            name = operator.describe() or "the step before the shuffle"
-            obstacles.append(f"{name}{',' if error.line else ':'} {_describe(error)}")
-    return tuple(obstacles)
+        error = first_error
+        if operator is not first_error.operator:
+            try:
+                Translation([operator], other_code=other_code, is_alone=True)
+                continue
+            except Untranslatable as own_error:
+                error = own_error
+        name = operator.describe() or "the step before the shuffle"
+        obstacles.append(f"{name}{',' if error.line else ':'} {_describe(error)}")
+    return tuple(obstacles) or (_describe(first_error),)
 
 
 def _describe(error: Untranslatable) -> str:

@@ -1,6 +1,8 @@
 """A translated mapper never reads an outdated value, whichever code of the user's changes it."""
 
 import operator
+import runpy
+import types
 
 import pytest
 from translated_mappers import compared, defined
@@ -126,3 +128,47 @@ def test_a_set_is_refused_only_if_other_code_of_the_user_runs_in_the_task(lines,
     text = lines.map(lambda line: (line in stop, 1)).reduce_by_key(combiner).explain()
     assert ("stop, a set that the combiner could change: use a frozenset" in text) == is_refused
     assert ("[translated]" in text) != is_refused
+
+
+class Tagged(mr.MapReduce):
+    def tag(self, line):
+        return line
+
+    def map(self, line, ctx):
+        yield self.tag(line), 1
+
+    def reduce(self, line, counts, ctx):
+        yield line, max(counts)
+
+
+class Partitioned(Tagged):
+    def partition(self, key, partitions):
+        self.tag = str.lower
+        return 0
+
+
+class Combined(Tagged):
+    combine = Tagged.reduce
+
+
+def test_only_a_method_of_the_class_is_called_beside_a_combiner_and_none_beside_a_partitioner(lines):
+    assert "self.tag, which the partitioner could change" in lines.map_reduce(Partitioned).explain()
+    job = Combined()
+    assert "[translated]" in lines.map_reduce(job).explain()
+    job.tag = str.lower
+    assert "self.tag, which the combiner could change" in lines.map_reduce(job).explain()
+
+
+@pytest.mark.parametrize(("name", "is_translated"), [("MODE", False), ("FIXED", True)])
+def test_a_variable_that_another_module_declares_global_is_refused_beside_a_combiner(
+    lines, tmp_path, name, is_translated
+):
+    (tmp_path / "modes.py").write_text("MODE = FIXED = 'a'\ndef flip():\n global MODE\n MODE = 'b'\n")
+    cell = defined(f"pair = lambda line: (modes.{name}, 1)")
+    cell["modes"] = types.ModuleType("modes")
+    vars(cell["modes"]).update(runpy.run_path(str(tmp_path / "modes.py")))
+    text = lines.map(cell["pair"]).reduce_by_key(lambda a, b: a * b).explain()
+    assert ("[translated]" in text, "modes.MODE, which a function declares" in text) == (
+        is_translated,
+        not is_translated,
+    )

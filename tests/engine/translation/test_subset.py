@@ -14,7 +14,7 @@ from mrcore.engine.translation.assembler import Untranslatable
 
 TEXT = "The cat, 3 1.5\n\xc9t\xe9 the -4 2\nthe\u3000END. 05 .25\n".encode()
 EXTRACT = "for a pattern with groups, use the dataset's extract(), which runs natively"
-NO_RUN = "whose pattern is not a run of one character class"
+NO_RUN = "whose matches are not always the whole runs of one character class"
 GLOBALS = r"""
 import csv, functools, io, json, math, os, re, string
 from string import digits
@@ -109,6 +109,7 @@ def check_translated(steps):
         "yield '-'.join(word[0] for word in line.split()), f'{line.count(\"t\")}/{len(line) / 2}'",
         "yield line.replace('the', ''), (str(len(line)), math.isnan(len(line)), line.find('t'), line.index(' '))",
         "return [(word, word.isalpha()) for word in re.split(r'\\W+', re.sub('[.,]', '', line))]",
+        "return [(ctx, 1) for ctx in re.findall('[a-z]+', line, re.I | re.A)]",
         # csv
         "for row in csv.reader([line], delimiter=' '):\n yield row[0], len(row)",
         "file = io.StringIO(line)\nreader = csv.reader(file)\nyield next(reader)[0], next(reader, None) is None",
@@ -157,7 +158,8 @@ def test_a_mapper_of_the_subset_runs_without_cpython(body):
         ("yield line, len(line)\nlen = 1", "len, which may be unassigned"),
         ("yield line, int(line, 16)", "these arguments of int()"),
         ("yield line, 9223372036854775808", "a literal, which is an int of more than 64 bits"),
-        ("yield '%s' % line, 1", "an operator other than + on text"),
+        ("yield '%s %s' % (line, line), 1", "formatting with %: use an f-string"),
+        ("yield line * 2, 1", "an operator other than + on text"),
         ("yield line[::-1], 1", "a slice with a step"),
         ("yield line, line.split()", "a list as a key or a value"),
         ("yield line", "a result that is not a (key, value) pair"),

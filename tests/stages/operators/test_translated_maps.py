@@ -191,6 +191,14 @@ def test_explain_marks_translated_functions_and_names_what_stops_others(path, mo
         counted.collect()
 
 
+def test_explain_names_the_first_obstacle_of_a_function_even_if_it_is_in_a_pair(path):
+    pairs = defined("def pairs(line):\n yield line, line.split()\n yield line.upper(), 1")["pairs"]
+    text = mr.read_text(path).flat_map(pairs).group_by_key().explain()
+    assert "not translated: flat_map(pairs), line 2: a list as a key or a value" in text
+    text = mr.read_text(path).map(lambda line: line.strip()).map(json.dumps).count().explain()
+    assert "not translated: map(dumps): this library function runs in Python" in text
+
+
 def test_a_profiler_sees_each_call(path):
     def length(line):
         return len(line)
