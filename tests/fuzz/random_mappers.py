@@ -188,7 +188,8 @@ class RandomMapper:
             return [f"assert {self.of('bool')} or {self.of('bool')}"]
         if kind == "update":
             name = draw.choice(list(self.types))
-            return [f"{name} {draw.choice('+-')}= {self.of('int', 1)}"] if self.types[name] == "int" else ["pass"]
+            change = self.of("int", 1, is_stored=in_loop)
+            return [f"{name} {draw.choice('+-')}= {change}"] if self.types[name] == "int" else ["pass"]
         if kind == "unpack":
             items = self.filled(draw.choice(("$row$", "$row$[:3]", "$row$[-3:]", "$list$")), 1)
             star = draw.randrange(5)
