@@ -3,7 +3,7 @@
 The translator treats them all as constants. Translated code cannot change them, but three kinds of Python code could:
 
 - A partitioner or a combiner runs while the machine's pairs are written, when later records have already been mapped.
-  What it could change is refused, except that a combiner is trusted not to replace functions and methods.
+  What it could change is refused, except for globals that no function declares ``global``, beside a combiner.
 - Code that the translator skips, such as an ``except`` block, runs when a record falls back. Everything is then
   compared before the machine continues.
 - Another thread can run at any time. A quick comparison at each step of a task's progress notices most such changes.
@@ -89,13 +89,13 @@ class Bindings:
             return Constant(self._defined(name, getattr(holder, attribute, _UNDEFINED)), name)
         if type(holder).__getattribute__ not in _PLAIN_LOOKUPS:
             raise Untranslatable(f"{name}, an attribute of an object of type {type(holder).__name__}")
+        if self._other_code == PARTITIONER:
+            raise _changed_by_partitioner(name)
+        if self._other_code:
+            raise Untranslatable(f"{name}, which {self._other_code} could change: use a global constant or function")
         stored = self.watch(lambda: _stored_attribute(holder, attribute)[0])
         is_in_class = _stored_attribute(holder, attribute)[1]
         value = _bound(holder, stored, name) if is_in_class else stored
-        if self._other_code == PARTITIONER:
-            raise _changed_by_partitioner(name)
-        if self._other_code and not (is_in_class and callable(value)):
-            raise Untranslatable(f"{name}, which {self._other_code} could change: use a global constant")
         if (value is _UNDEFINED or value is None) and any(holder is job for job in self._jobs_to_set_up):
             self.set_up_later.append(name)
             return Constant(SET_UP_LATER, name)

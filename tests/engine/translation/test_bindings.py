@@ -151,12 +151,10 @@ class Combined(Tagged):
     combine = Tagged.reduce
 
 
-def test_only_a_method_of_the_class_is_called_beside_a_combiner_and_none_beside_a_partitioner(lines):
+def test_a_method_is_refused_beside_a_partitioner_or_a_combiner_that_could_replace_it(lines):
+    assert "[translated]" in lines.map_reduce(Tagged).explain()
     assert "self.tag, which the partitioner could change" in lines.map_reduce(Partitioned).explain()
-    job = Combined()
-    assert "[translated]" in lines.map_reduce(job).explain()
-    job.tag = str.lower
-    assert "self.tag, which the combiner could change" in lines.map_reduce(job).explain()
+    assert "self.tag, which the combiner could change" in lines.map_reduce(Combined).explain()
 
 
 @pytest.mark.parametrize(("name", "is_translated"), [("MODE", False), ("FIXED", True)])
