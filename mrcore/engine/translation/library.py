@@ -197,13 +197,13 @@ class Library:
             raise OtherArguments
         program = self._program
         item = program.register(iterator.item_kind)
-        found = Label()
-        program.add("NEXT", found, iterator.rest(program), item)
+        has_item = Label()
+        program.add("NEXT", has_item, iterator.rest(program), item)
         if default is None:
             program.add("FALL_BACK")
         else:
             program.add("MOVE", item, default)
-        program.place(found)
+        program.place(has_item)
         return item
 
     def _isnan(self, number: Value, /) -> Value:

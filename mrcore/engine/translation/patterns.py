@@ -76,9 +76,9 @@ class Patterns:
 
         key = "findall", pattern.value
         if key not in self._operands:
-            if (found := class_for_findall(pattern.value)) is None:
+            if (character_class := class_for_findall(pattern.value)) is None:
                 raise _refusal(pattern, name, ", whose matches are not always the whole runs of one character class")
-            self._add(key, found.finder, found.has_newline)
+            self._add(key, character_class.finder, character_class.has_newline)
         return self._program.compute("FIND_RUNS", string, *self._operands[key], kind="texts")
 
     def _split(self, pattern: Constant, name: str, /, string: Value) -> Value:
@@ -88,9 +88,11 @@ class Patterns:
 
         key = "split", pattern.value
         if key not in self._operands:
-            if (found := class_for_split(pattern.value)) is None:
+            if (character_class := class_for_split(pattern.value)) is None:
                 raise Untranslatable(f"a call of {name}(), whose pattern is not one character class")
-            self._add(key, found.finder, found.has_newline * _HAS_NEWLINE | found.is_repeated * _IS_REPEATED)
+            newline_flag = _HAS_NEWLINE if character_class.has_newline else 0
+            repeated_flag = _IS_REPEATED if character_class.is_repeated else 0
+            self._add(key, character_class.finder, newline_flag | repeated_flag)
         return self._program.compute("SPLIT_CLASS", string, *self._operands[key], kind="texts")
 
     def _sub(self, pattern: Constant, name: str, /, repl: Value, string: Value) -> Value:

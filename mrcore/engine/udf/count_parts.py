@@ -12,7 +12,7 @@ _START_AND_STEP = rf"count\(({_NUMBER})(?:, ({_NUMBER}))?\)"  # the repr omits a
 def count_parts(counter: itertools.count[float]) -> tuple[object, ...] | None:
     """Returns a counter's reduce tuple, or None if it counts in other numbers than plain ints and floats."""
     # Only the repr shows the next number without advancing the counter.
-    found = re.fullmatch(_START_AND_STEP, repr(counter))
-    if found is None:
+    match = re.fullmatch(_START_AND_STEP, repr(counter))
+    if match is None:
         return None
-    return itertools.count, tuple(float(text) if "." in text else int(text) for text in found.groups() if text)
+    return itertools.count, tuple(float(text) if "." in text else int(text) for text in match.groups() if text)
