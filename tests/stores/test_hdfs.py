@@ -228,3 +228,29 @@ def test_the_port_has_a_default_and_a_forked_process_is_refused(shell):
     addresses, error = python(shell, WITHOUT_REQUESTS).splitlines()
     assert addresses == "hdfs://127.0.0.1:8020 hdfs://localhost:8020"
     assert "forked" in error
+
+
+TRANSLATED_ERROR = """
+import sys, hdfs_native.error
+from mrcore.storage.stores.access import store_of
+
+error = store_of("hdfs://127.0.0.1/a")._translate_error(getattr(hdfs_native.error, sys.argv[1])(sys.argv[2]))
+print(type(error).__name__, error)
+"""
+
+
+@pytest.mark.parametrize(
+    ("library_class", "text", "expected_class", "remedy"),
+    [
+        ("RPCError", "RPC error: org.apache.hadoop.ipc.StandbyException not active", "TransientError", "is active"),
+        ("RPCError", "RPC error: o.a.h.namenode.SafeModeException no create\n\tat Java", "TransientError", "safe mode"),
+        ("FatalRPCError", "fatal RPC error: o.a.h.AccessControlException no SIMPLE", "PermissionError", "kinit"),
+        ("GSSAPIError", "GSSAPI error: GSS_S_NO_CRED 0 no credentials", "PermissionError", "kinit"),
+        ("NoSASLMechanism", "No valid SASL mechanism found", "PermissionError", "kinit"),
+        ("DataTransferError", "data transfer error: All DataNodes failed: []", "TransientError", "the DataNodes"),
+        ("RPCError", "RPC error: java.io.IOException cannot write /SASL/a", "OSError", "check the cluster"),
+    ],
+)
+def test_errors_that_the_test_cluster_cannot_cause_get_their_remedy(shell, library_class, text, expected_class, remedy):
+    (line,) = python(shell, TRANSLATED_ERROR, library_class, text).splitlines()
+    assert line.startswith(f"{expected_class} ") and remedy in line

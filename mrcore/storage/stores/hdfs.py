@@ -27,6 +27,7 @@ from typing import Any, TypeVar
 from xml.etree import ElementTree
 
 import hdfs_native
+from hdfs_native.error import DataTransferError, FatalRPCError, GSSAPIError, NoSASLMechanism, RPCError, SASLError
 
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.storage.stores.base import ObjectInfo, Store
@@ -53,6 +54,9 @@ _PIECE_BYTES = 1 << 20
 _PACKETS = 32
 _ENTRIES = 1000
 _OUTPUT_SUBDIRECTORY_PATTERN = r"(?s)(?:.*/)?(?:_work|_work/[0-9a-f]{32}|[^/=]+=[^/]*)"
+_DENIED = PermissionError, SASLError, GSSAPIError, NoSASLMechanism
+# The library gives the class of the server's Java exception only in the text of its own error.
+_REMOTE_ERROR_PATTERN = r"(?:fatal )?RPC error: [\w.$]*?(\w+) (.*)"
 _TRANSIENT = ("SafeModeException", "StandbyException", "RetriableException")
 # Prefixes of the translated error messages that may indicate a failed DataNode.
 _PIPELINE_ERRORS = ("no answer", "HDFS client", "IOException", "NotReplicatedYetException")
@@ -153,11 +157,10 @@ class Hdfs(Store):
 
     def _translate_error(self, error: BaseException) -> BaseException:
         """Converts a library error, which includes the server's stack trace, into a one-line error with a remedy."""
-        text = re.split(r"\n|\\n", str(error))[0].replace('\\"', '"')
-        kind, message = (
-            match.groups() if (match := re.match(r'\w*RPCError\("[\w.$]*?(\w+)", "(.*)', text)) else ("", text)
-        )
-        message = message.removesuffix('")')[:300]
+        first_line = str(error).partition("\n")[0]
+        remote = re.match(_REMOTE_ERROR_PATTERN, first_line) if isinstance(error, RPCError | FatalRPCError) else None
+        kind, message = remote.groups() if remote else ("", first_line)
+        message = message[:300]
         if isinstance(error, MemoryError):
             return error
         if file_match := re.search(r"(/.*) \(is not a directory\)|is not a directory: (/.*)", message):
@@ -168,12 +171,12 @@ class Hdfs(Store):
             return IsADirectoryError("it is a folder: remove it, or choose another name")
         if kind == "InvalidPathException":
             return OSError("HDFS does not allow ':' in names: choose another name")
-        if kind == "AccessControlException" or re.search("SASL|GSSAPI", message):
+        if isinstance(error, _DENIED) or kind in ("AccessControlException", "SaslException"):
             return PermissionError(f"{message}: set HADOOP_USER_NAME to a user who has permission, or run kinit")
-        if not kind and isinstance(error, OSError):
+        if isinstance(error, OSError):
             remedy = "check the host, the port and the network"
             return TransientError(f"no answer from {self.endpoint}: {message}", remedy, is_unreachable=True)
-        if "All DataNodes failed" in message:
+        if isinstance(error, DataTransferError) and "All DataNodes failed" in message:
             return TransientError("no replica of a block can be read", "check the DataNodes")
         if kind in _TRANSIENT:
             return TransientError(f"{kind}: {message}", "wait until the NameNode is active, and has left safe mode")
