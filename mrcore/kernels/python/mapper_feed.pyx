@@ -144,7 +144,13 @@ cdef class MapperFeed(RecordFeed):
         self.cell[0] = NO_RECORD
 
     cdef int run(self, const uint8_t *text, size_t size, size_t at) except -1:
-        """Queues the record at offset ``at``, or runs it in Python if it is too long or the machine is disabled."""
+        """Maps the record at offset ``at``. This is a separate function so that a pause adds little to each record."""
+        if self.records < self.paused_until:  # a pause begins with an empty queue
+            return self.run_in_python(text, size, at)
+        return self.queue_record(text, size, at)
+
+    cdef int queue_record(self, const uint8_t *text, size_t size, size_t at) except -1:
+        """Queues a record, or runs it in Python if it is too long or the machine is disabled."""
         if self.record_filter is not None and omits(self.record_filter, self.base + at):
             self.skipped += 1
             return 0
@@ -219,7 +225,9 @@ cdef class MapperFeed(RecordFeed):
         self.set_current_record(&self.queue[self.queued - 1])
         self.queued = 0
         if self.records - self.trial_start >= TRIAL_RECORDS or self.trial_bytes >= TRIAL_BYTES:
-            self.end_trial()
+            self.end_trial(self.records - self.trial_start)
+        elif 2 * self.trial_fallbacks > TRIAL_RECORDS:  # the trial would fail, whatever its other records do
+            self.end_trial(TRIAL_RECORDS)
         return PyErr_CheckSignals()
 
     cdef inline mr_mapper_stop run_machine(self, size_t *next) except *:
@@ -247,9 +255,8 @@ cdef class MapperFeed(RecordFeed):
                     self.queue[index].is_declined = True
         return 0
 
-    cdef void end_trial(self) noexcept:
+    cdef void end_trial(self, int64_t trial_records) noexcept:
         """Pauses the native mapper if most records since the last check fell back to Python, and resets the counts."""
-        cdef int64_t trial_records = self.records - self.trial_start
         if 2 * self.trial_fallbacks > trial_records:
             self.paused_until = self.records + self.next_pause * trial_records
             self.next_pause = min(2 * self.next_pause, <int64_t>PAUSE_TRIALS_MAX)

@@ -93,3 +93,9 @@ def test_a_loop_falls_back_if_it_would_count_the_characters_of_its_line_again_an
 def test_a_few_long_records_are_enough_for_a_pause():
     _, fallbacks = compared(STEPS, (b"a" * 5000 + b",1_0\n") * 60 + b"a,1\n" * 1000, "utf-8")
     assert 400 < fallbacks < 600
+
+
+def test_a_trial_ends_as_soon_as_half_of_its_records_have_fallen_back():
+    # Of a whole trial of 1,024 records, the machine would map the last 256.
+    _, fallbacks = compared(STEPS, b"a,1_0\n" * 768 + b"a,1\n" * 1000, "utf-8")
+    assert fallbacks == 1768
