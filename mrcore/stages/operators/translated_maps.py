@@ -51,6 +51,9 @@ def decide_translation(stage: Stage, source: Source) -> Decision:
     if not any(operator.calls_user for operator in source.operators):
         return Decision()
     if isinstance(source.read, Text):
+        # Jobs on tables ran with any value before they could be translated, so for them it is only an obstacle.
+        if invalid_setting := _invalid_setting():
+            raise UsageError(invalid_setting)
         operators = source.operators
         obstacle = _general_obstacle(stage) or _text_obstacle(source.read)
     elif isinstance(source.read, Rows | MaterializedRows) and source.row_batches is None and _ends_in_pairs(stage):
@@ -77,12 +80,19 @@ def _ends_in_pairs(stage: Stage) -> bool:
     return isinstance(stage.reducer, GroupPairs) and all(source.key is None for source in stage.sources)
 
 
+def _invalid_setting() -> str:
+    """Returns what is wrong with the value of ``MRCORE_TRANSLATE``, or "" if it is valid."""
+    setting = os.environ.get("MRCORE_TRANSLATE", "")
+    if setting in ("", "0", "1"):
+        return ""
+    return f"MRCORE_TRANSLATE is {setting!r}: set it to 0 to turn translation off, or to 1"
+
+
 def _general_obstacle(stage: Stage) -> str:
     """Returns a reason that prevents the translation of any function in this stage, or "" if there is none."""
-    setting = os.environ.get("MRCORE_TRANSLATE") or "1"
-    if setting not in ("0", "1"):
-        raise UsageError(f"MRCORE_TRANSLATE is {setting!r}: set it to 0 to turn translation off, or to 1")
-    if setting == "0":
+    if invalid_setting := _invalid_setting():
+        return invalid_setting
+    if os.environ.get("MRCORE_TRANSLATE") == "0":
         return "MRCORE_TRANSLATE is 0"
     if is_traced():
         return "a debugger, a profiler or a coverage tool is active"

@@ -147,3 +147,10 @@ def test_explain_says_why_the_functions_on_a_table_are_not_translated(rows, tmp_
         in table.field("id").map_reduce(Positions).explain()
     )
     assert "pass them one text column with field()" in table.map(lambda row: row["text"]).count().explain()
+
+
+def test_a_job_on_a_table_runs_in_python_if_the_setting_is_invalid(tmp_path, monkeypatch):
+    monkeypatch.setenv("MRCORE_TRANSLATE", "off")
+    counted = written([{"text": "a b a"}], tmp_path, "in.jsonl").field("text").map_reduce(WordCount)
+    assert dict(counted.collect(mr.Inline())) == {"a": 2, "b": 1}
+    assert "not translated: MRCORE_TRANSLATE is 'off': set it to 0" in counted.explain()
