@@ -40,7 +40,7 @@ def defined(text, name="<cell>"):
 
 def translation_of(steps):
     operators = [PythonFunction(kind, UserObject(function)) for kind, function in steps]
-    return Translation(operators, Translation(operators).sources.found)  # as a task does after the driver
+    return Translation(operators, Translation(operators).sources.to_send)  # as a task does after the driver
 
 
 def machine_of(steps, memory=LEAST_MEMORY):

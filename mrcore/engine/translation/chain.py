@@ -49,7 +49,7 @@ class Translation:
     wherever an earlier one produces an element.
 
     Args:
-        sources: in a task, what the driver's translation has in ``sources.found``. None in the driver.
+        sources: in a task, what the driver's translation has in ``sources.to_send``. None in the driver.
         other_code: the result of :func:`other_code_of` for the stage.
         is_counted: whether the shuffle only counts the pairs of each key, and ignores their values.
         is_alone: whether a single operator is translated in isolation, to test if it is translatable by itself.

@@ -41,12 +41,12 @@ class Sources:
         sent: in a task, the sources that the driver has found. None in the driver, which reads the functions' files.
 
     Attributes:
-        found: in the driver, the sources that it must send.
+        to_send: in the driver, the sources that the tasks need.
     """
 
     def __init__(self, sent: Sequence[FunctionSource] | None) -> None:
         self._sent = sent
-        self.found: list[FunctionSource] = []
+        self.to_send: list[FunctionSource] = []
 
     def definition_of(self, function: FunctionType) -> tuple[FunctionSource, Definition]:
         """Returns a function's source and syntax tree. Raises Untranslatable unless they compile to its code."""
@@ -54,7 +54,7 @@ class Sources:
         candidates = self._sent
         if candidates is None:
             candidates = [FunctionSource(*_find_source(function), _place_of(function))]
-            self.found += [source for source in candidates if source not in self.found]
+            self.to_send += [source for source in candidates if source not in self.to_send]
         for source in candidates:
             if source.place == _place_of(function) and (definition := _definition_of(source.text, code)) is not None:
                 return source, definition

@@ -73,7 +73,7 @@ def decide_translation(stage: Stage, source: Source) -> Decision:
         translation = Translation(operators, other_code=other_code)
     except Untranslatable as error:
         return Decision(obstacles=_obstacles(operators, other_code, error))
-    return Decision(tuple(translation.sources.found), set_up_later=tuple(translation.bindings.set_up_later))
+    return Decision(tuple(translation.sources.to_send), set_up_later=tuple(translation.bindings.set_up_later))
 
 
 def _ends_in_pairs(stage: Stage) -> bool:
