@@ -2,14 +2,15 @@
 
 A value is a state with a merge function that is commutative, associative and idempotent, as for CRDTs. So no node needs
 to know which replica is the newest. A read merges the states of all replicas, and a write sends a state to all of them.
-A member whose neighbours have changed rewrites its values, which moves them to the right hosts.
+A member whose neighbours have changed rewrites its values, which moves them to the right hosts. It starts the next
+rewrite whenever one is acknowledged, so the network sets the pace.
 """
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial, reduce
-from itertools import islice
 
 from mrcore.cluster.chord.actions import Action, EndRead, EndWrite, TimerKind
 from mrcore.cluster.chord.config import ChordConfig
@@ -28,7 +29,7 @@ Join = Callable[[bytes, bytes], bytes]
 """Merges two states into one."""
 
 CHECKS = 64
-"""The maximum number of values that a member rewrites in one stabilisation round."""
+"""The maximum number of values that a member rewrites at a time."""
 
 
 class _ReplicaRequest:
@@ -110,7 +111,9 @@ class ValueNode(ChordNode):
         self._last_version = 0
         self._versions: dict[int, int] = {}  # the sequence number of the last store at each position
         self._neighbours: object = None
-        self._unchecked: dict[int, None] = {}  # an ordered set of the positions to rewrite
+        self._unchecked: dict[int, None] = {}  # an ordered set of the positions to rewrite from the next round on
+        self._due: deque[int] = deque()  # the positions to rewrite as soon as there is room
+        self._rewrites_in_flight = 0
 
     def write(self, place: int, state: bytes, number: int = 0) -> list[Action]:
         """Merges a state into the value at a position. The :class:`EndWrite` with this number counts the copies."""
@@ -146,11 +149,18 @@ class ValueNode(ChordNode):
                     self._questions.ask(Store, member, lambda *_: None, place, state)
         return self._take_actions()
 
+    def handle_message(self, message: Message) -> list[Action]:
+        """Handles a received message, which may be addressed to an earlier incarnation of this node."""
+        actions = super().handle_message(message)
+        self._start_rewrites()
+        return actions + self._take_actions()
+
     def handle_timer(self, kind: TimerKind, number: int) -> list[Action]:
         """Handles an expired timer."""
         actions = super().handle_timer(kind, number)
         if kind is TimerKind.STABILISE and self.successors:
-            self._rewrite_pending_values()
+            self._queue_rewrites()
+        self._start_rewrites()
         return actions + self._take_actions()
 
     def _handle_request(self, message: Message) -> None:
@@ -197,17 +207,25 @@ class ValueNode(ChordNode):
 
     # ---- keeping values where they belong --------------------------------------------------------------------------
 
-    def _rewrite_pending_values(self) -> None:
-        """Writes up to ``CHECKS`` queued values to their current replicas.
+    def _queue_rewrites(self) -> None:
+        """Makes the unchecked values due, or all values if this node's neighbours have changed.
 
-        When this node's neighbours change, all its values are queued, because they may now belong on other hosts.
+        Only a stabilisation round does this. Members that disagree about a value's replicas would otherwise pass it
+        back and forth as fast as the network allows, and a rewrite that fails at once would be retried without a pause.
         """
         if self._neighbours != (neighbours := (self.predecessor, self.successors)):
             self._neighbours = neighbours
             self._unchecked = dict.fromkeys(self.values)
-        for place in list(islice(self._unchecked, CHECKS)):
-            del self._unchecked[place]
+        if self._unchecked:
+            self._due = deque(dict.fromkeys(self._due) | self._unchecked)
+            self._unchecked = {}
+
+    def _start_rewrites(self) -> None:
+        """Writes due values to their current replicas, until ``CHECKS`` of them await replies."""
+        while self._due and self._rewrites_in_flight < CHECKS and self.successors:
+            place = self._due.popleft()
             if (state := self.values.get(place)) is not None:
+                self._rewrites_in_flight += 1
                 self._write(place, state, partial(self._finish_rewrite, place, self._versions[place]))
 
     def _finish_rewrite(self, place: int, version: int, holders: _ReplicaRequest) -> None:
@@ -219,6 +237,7 @@ class ValueNode(ChordNode):
         A value that was stored here again during the rewrite is kept, because its sender may rely on this node and drop
         its own copy.
         """
+        self._rewrites_in_flight -= 1
         is_replicated = len(holders.answers) >= self._copies
         if is_replicated:
             for member in holders.left:  # their neighbours may be unchanged, so they would not check on their own

@@ -36,13 +36,14 @@ class RingWorld:
         steps: messages and timers so far.
     """
 
-    def __init__(self, seed, size=6, config=None, kind=ChordNode, loss=0.1, hosts=1000):
+    def __init__(self, seed, size=6, config=None, kind=ChordNode, loss=0.1, hosts=1000, delay_ns=None):
         self.rng = random.Random(seed)
         self.clock = Clock()
         self.config = config or ChordConfig()
         self.kind = kind
         self.loss = loss
         self._hosts = hosts
+        self._delay_ns_max = delay_ns or self.config.answer_ns // 2
         self.nodes = {}
         self.ends = []
         self.changes = [0, 0]
@@ -130,7 +131,7 @@ class RingWorld:
             self._lost.add(same)
             return
         self._lost.discard(same)
-        self._fly(message, self.rng.randrange(1, self.config.answer_ns // 2))
+        self._fly(message, self.rng.randrange(1, self._delay_ns_max))
         if self.rng.random() < self.loss / 2:
             self._fly(message, self.rng.randrange(1, self.config.answer_ns * 10))
 

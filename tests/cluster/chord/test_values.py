@@ -6,7 +6,9 @@ import pytest
 from ring_world import SECOND, RingWorld
 
 from mrcore.cluster import ChordConfig, GSet, ValueNode, make_member, place_of
-from mrcore.cluster.chord.messages import Store
+from mrcore.cluster.chord.actions import Send, TimerKind
+from mrcore.cluster.chord.messages import Alive, NotMember, Store
+from mrcore.cluster.chord.values import CHECKS
 from mrcore.errors import UsageError
 
 PLACES = [place_of(b"%d" % number) for number in range(12)]
@@ -153,3 +155,78 @@ def test_copies_are_on_different_hosts():
     for place in PLACES:
         assert ask(world, "write", place, words("one")).hosts == 2
         assert len({node.me.host for node in world.members() if place in node.values}) == 2
+
+
+def filled_ring(size, count):
+    """Returns a calm ring on a fast network, and the places of its values, each of which two hosts have."""
+    world = RingWorld(1, size, ChordConfig(), lambda *args: ValueNode(*args, max), loss=0, delay_ns=SECOND // 200)
+    world.run(2 * SECOND)
+    places = [place_of(b"%d" % number) for number in range(count)]
+    for place in places:
+        for name in right_holders(world, place):
+            world.nodes[name].values[place] = b"x"
+            world.nodes[name]._versions[place] = 0
+    return world, places
+
+
+def right_holders(world, place):
+    owner = world.owner(place)
+    return {owner.name, world.owner(owner.id + 1).name}
+
+
+def misplaced(world, places):
+    """Returns the number of values that are not on exactly their two hosts."""
+    nodes = world.members()
+    return sum(
+        {node.me.name for node in nodes if place in node.values} != right_holders(world, place) for place in places
+    )
+
+
+@pytest.mark.parametrize("change", ["joins", "crash"])
+def test_repair_is_paced_by_acknowledgements(change):
+    """A member has 670 values on average, which would take it 10 s at one window a round."""
+    world, places = filled_ring(6, 2000)
+    if change == "crash":
+        assert world.kill(max(world.members(), key=lambda node: len(node.values)).me.name)
+    else:
+        for number in range(6, 9):
+            world.join(f"n{number}")
+    world.run(8 * SECOND)
+    assert misplaced(world, places) == 0
+
+
+def lone_node(count):
+    """Returns a member with new values, whose requests only the test answers."""
+    members = [make_member(name, name, 1) for name in "abcd"]
+    node = ValueNode(members[0], ChordConfig(), random.Random(1), max)
+    node.start(members)
+    for offset in range(count):
+        node.keep(node.me.id - offset, b"x")  # it owns them, and so needs no lookup
+    return node
+
+
+def stores_in(actions):
+    return [action.message for action in actions if isinstance(action, Send) and isinstance(action.message, Store)]
+
+
+def test_only_a_window_of_repairs_awaits_replies():
+    node = lone_node(3 * CHECKS)
+    stores = stores_in(node.handle_timer(TimerKind.STABILISE, 0))
+    assert len({store.place for store in stores}) == CHECKS
+    assert not stores_in(node.handle_timer(TimerKind.STABILISE, 0))
+    actions = []
+    for store in stores[:2]:  # the two copies of one value
+        actions += node.handle_message(Alive(store.to, node.me, store.number))
+    assert len({store.place for store in stores_in(actions)}) == 1
+
+
+def test_a_refused_repair_waits_for_the_next_round():
+    node = lone_node(1)
+    todo = stores_in(node.handle_timer(TimerKind.STABILISE, 0))
+    refusals = 0
+    while todo:
+        store = todo.pop()
+        todo += stores_in(node.handle_message(NotMember(store.to, node.me, store.number)))
+        refusals += 1
+        assert refusals <= 4, "it has asked each member already"
+    assert stores_in(node.handle_timer(TimerKind.STABILISE, 0))
