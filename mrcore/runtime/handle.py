@@ -177,10 +177,15 @@ class JobHandle(Generic[R]):
             self._interrupt()
             if self._error is None:
                 raise
+        finally:
+            self._on_waited()
         if self._error is not None:
             raise self._error
         assert self._result is not None
         return self._result
+
+    def _on_waited(self) -> None:
+        """Called in the waiting thread at the end of each :meth:`wait` for a job in the background."""
 
     def _interrupt(self) -> None:
         """Interrupts the job, and waits up to ``STOP_S`` seconds for it to stop."""

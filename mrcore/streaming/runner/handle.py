@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import threading
+from typing import Self
 
+from mrcore.base.notes import note
 from mrcore.errors import MrcoreError, UsageError, short_tracebacks
 from mrcore.runtime.handle import JobHandle, wait_interruptibly
 from mrcore.runtime.job_control import has_interrupt_ended_program
 from mrcore.streaming.runner.run import StreamResult
 from mrcore.streaming.runner.standby import run_in_turn
 from mrcore.streaming.runner.status import status_of_loop
+from mrcore.streaming.runner.termination import TERMINATION
 from mrcore.streaming.runner.watchdog import Watchdog
 from mrcore.streaming.sinks.publishing_thread import stream_thread
 from mrcore.streaming.view.view import view_of
@@ -31,7 +34,9 @@ if TYPE_CHECKING:
 class StreamHandle(JobHandle[StreamResult]):
     """A stream that runs in the background, as ``submit()`` returns it.
 
-    The program does not exit before the stream has ended: call :meth:`stop` or :meth:`drain`.
+    The program does not exit before the stream has ended: call :meth:`stop` or :meth:`drain`. If the main thread has
+    started the stream and the program does not handle SIGTERM itself, that signal stops the stream before it ends the
+    process.
 
     Example:
         >>> counts = mr.read_csv("clicks/", follow=True).with_time("ts").window(mr.Tumbling("1m")).len()
@@ -54,14 +59,31 @@ class StreamHandle(JobHandle[StreamResult]):
         self._served: dict[bytes, ServedView] = {}  # by directory
         self._is_open = threading.Event()  # set once the stream has started or can no longer start
 
+    def start(self) -> Self:
+        """Runs the stream in a thread of its own. Without this call, :meth:`wait` runs it in the calling thread."""
+        TERMINATION.add(self.cancel)  # here too, because the stream's thread cannot install a signal handler
+        super().start()
+        return self
+
     def _run_stream(self, control: JobControl) -> StreamResult:
+        TERMINATION.add(self.cancel)
         try:
             with Watchdog(self._plan.outages, lambda: self._loop, self._stop_if_interrupted):
                 return run_in_turn(self._plan, self._on_started, self._on_standby, self._stopped)
+        except MrcoreError as error:
+            if TERMINATION.is_requested:  # the process ends before wait() can raise it
+                note(f"the terminated stream has failed: {error}")
+            raise
         finally:
-            self._is_open.set()
-            if self._plan.supply is not None:
-                self._plan.supply.close()
+            try:
+                if self._plan.supply is not None:
+                    self._plan.supply.close()
+            finally:
+                TERMINATION.remove(self.cancel)
+                self._is_open.set()
+
+    def _on_waited(self) -> None:
+        TERMINATION.uninstall_if_idle()
 
     def _stop_if_interrupted(self) -> None:
         """Stops the stream if Ctrl-C has ended the program outside :meth:`wait`, because it would never exit."""
