@@ -138,6 +138,18 @@ class Outages:
             self._noted_s[name] = now_s
             note(f"waiting for {name}: {error}")
 
+    def lasted_s(self, name: str) -> float:
+        """Returns how long a source or sink has been unavailable, or 0 if it is available. Any thread may call this."""
+        began_s = self._began_s.get(name)
+        return 0.0 if began_s is None else time.monotonic() - began_s
+
+    def forget(self) -> None:
+        """Forgets all outages, because the stream has become a standby and no longer calls its servers."""
+        with self._lock:
+            self.current = {}
+            self._began_s.clear()
+        self._noted_s.clear()
+
     def record_success(self, name: str) -> None:
         """Records a successful attempt. If the user was notified of an outage, reports the recovery."""
         with self._lock:

@@ -236,18 +236,17 @@ class Lease:
     def _url(self, number: int) -> str:
         return f"{self._folder}lease-{number}"
 
-    def _content(self, *, is_free: bool = False) -> bytes:
+    def _content(self, *, is_free: bool = False, is_offered: bool = False) -> bytes:
         """Returns the JSON for a lease object. A counter makes it differ on every call."""
         self._renewals += 1
-        return json.dumps(
-            {
-                "token": self._token,
-                "owner": self._owner,
-                "renewals": self._renewals,
-                "is_free": is_free,
-                "has_stale_holder": self._has_stale_holder,
-            }
-        ).encode()
+        content = {
+            "token": self._token,
+            "owner": self._owner,
+            "renewals": self._renewals,
+            "is_free": is_free,
+            "has_stale_holder": self._has_stale_holder,
+        }
+        return json.dumps(content | {"is_offered": True} if is_offered else content).encode()
 
 
 class ClaimResult(enum.Enum):
@@ -280,15 +279,20 @@ class PermanentLease(Lease):
 
     Expiry only decides when another process tries to take over. Safety comes from :meth:`is_last`, and needs no clock.
 
+    A holder that cannot do its work *offers* its lease, which lets a waiting process take over as if it had expired. It
+    does not release the lease, because it cannot tell whether any process is waiting.
+
     Args:
         owner: a description of the holder, for the processes that wait for the lease.
+        should_offer: called before each renewal, by the renewal thread.
 
     Attributes:
         is_lost: whether this process has detected that another one took over.
     """
 
-    def __init__(self, folder: str, owner: str) -> None:
+    def __init__(self, folder: str, owner: str, should_offer: Callable[[], bool] = lambda: False) -> None:
         super().__init__(folder, owner, self.lost)
+        self._should_offer = should_offer
         self._seen: tuple[int, dict[str, object]] | None = None
         self._seen_s = 0.0
         self._silent_s = 0.0
@@ -307,7 +311,12 @@ class PermanentLease(Lease):
         """The owner of the lease seen by the last attempt to claim it."""
         return "" if self._seen is None else str(self._seen[1].get("owner", ""))
 
-    def try_to_claim(self) -> ClaimResult:
+    @property
+    def was_offered(self) -> bool:
+        """Whether the holder had offered the lease that the last attempt to claim it saw."""
+        return self._seen is not None and bool(self._seen[1].get("is_offered"))
+
+    def try_to_claim(self, *, takes_offer: bool = False) -> ClaimResult:
         """Tries to acquire the next lease if the last is free or expired. Call :meth:`give_back` even on failure."""
         previous = self._seen
         self._seen = self._read_highest()
@@ -319,7 +328,8 @@ class PermanentLease(Lease):
         watched_s = min(now_s - self._seen_s, PERMANENT_RENEW_S)
         self._silent_s = self._silent_s + watched_s if self._seen == previous else 0.0
         self._seen_s = now_s
-        if number and not content.get("is_free") and self._silent_s < PERMANENT_EXPIRY_S:
+        is_available = content.get("is_free") or (takes_offer and self.was_offered)
+        if number and not is_available and self._silent_s < PERMANENT_EXPIRY_S:
             return ClaimResult.SILENT if previous in (None, self._seen) else ClaimResult.ALIVE
         self._number = number + 1  # an interrupted request may still create it
         if access.put_new(self._url(number + 1), self._content(), is_fence=True):
@@ -390,7 +400,7 @@ class PermanentLease(Lease):
         if not self.is_held():
             self.is_lost = True
         elif not self._stop.is_set() and not is_cancelled():
-            access.put(self._url(self._number), self._content())
+            access.put(self._url(self._number), self._content(is_offered=self._should_offer()))
             self._renewed_s = max(self._renewed_s, began_s)
 
     def give_back(self) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
 import math
 import os
@@ -23,6 +24,7 @@ from mrcore.storage.job_history.stream_caches import mark_cache
 from mrcore.storage.job_history.stream_records import forget_record
 from mrcore.storage.stores import access
 from mrcore.storage.stores.lease import ClaimResult, PermanentLease
+from mrcore.streaming.failover.disk_probe import DiskProbe
 from mrcore.streaming.failover.entries import ANSWER_NAME, LEASES, NOTE_BYTES_MAX, REFUSED, SKIPPED, Letters, StoredFile
 from mrcore.streaming.failover.journal import StoreJournal
 from mrcore.streaming.failover.objects import NAME, PIECE_BYTES, StateObjects
@@ -36,6 +38,8 @@ if TYPE_CHECKING:
 
 LEASE_POLL_S = 0.25
 """The interval at which a waiting process polls the lease."""
+OFFER_AFTER_S = 60.0
+"""A standby may take over once a sink has been unavailable for this long, or the local disk has been stalled."""
 _NOTE_AFTER_S = 3.0  # a live holder renews its lease within this time
 
 
@@ -73,6 +77,7 @@ class StateHolder:
 
     Args:
         stopped: set when the stream is asked to stop.
+        sinks: the names of the stream's sinks.
 
     Attributes:
         cache: the local directory. If the process is killed, the next job or stream removes it.
@@ -81,17 +86,20 @@ class StateHolder:
 
     journal: StoreJournal
 
-    def __init__(self, url: str, outages: Outages, stopped: threading.Event) -> None:
+    def __init__(self, url: str, outages: Outages, stopped: threading.Event, sinks: Sequence[str] = ()) -> None:
         access.refresh()
         self.url = url
         self._outages = outages
         self._stopped = stopped
+        self._sinks = sinks
+        self._offer_cause = ""  # why the last renewal has offered the lease, if it has
         self._objects = StateObjects(url, outages)
         self._objects.interrupt = self._interrupt
         self._work = temporary(os.path.realpath(choose_tmp(None, small=False, option="TMPDIR")[0]))
         self.cache = self._work.file("state")
+        self._disk = DiskProbe(self._work.path)
         owner = Owner(os.uname().nodename, os.getpid(), self.cache.decode(errors="replace"))
-        self._lease = PermanentLease(url + LEASES, msgspec.json.encode(owner).decode())
+        self._lease = PermanentLease(url + LEASES, msgspec.json.encode(owner).decode(), self._should_offer)
         self._has_lease = False
         self._has_failed = False
         self._answers: list[str] = []
@@ -102,6 +110,7 @@ class StateHolder:
         return self
 
     def __exit__(self, *error: object) -> None:
+        self._disk.stop()
         with self._work:
             self._lease.give_back()
             with contextlib.suppress(OSError):
@@ -119,7 +128,8 @@ class StateHolder:
         self._objects.ask(self._objects.prepare, math.inf if is_standby else FIRST_CONTACT_S)
         began_s = time.monotonic()
         has_notified = False
-        while (turn := self._objects.ask(self._lease.try_to_claim)) is not ClaimResult.TAKEN:
+        claim = functools.partial(self._lease.try_to_claim, takes_offer=is_standby)
+        while (turn := self._objects.ask(claim)) is not ClaimResult.TAKEN:
             owner = owner_of(self._lease.seen_owner)
             if turn is ClaimResult.ALIVE and not is_standby:
                 raise OutputExistsError(
@@ -133,8 +143,18 @@ class StateHolder:
             self._stopped.wait(LEASE_POLL_S)
             self._interrupt()
         self._has_lease = True
-        if has_notified and is_standby:
+        self._disk.start()
+        if is_standby and self._lease.was_offered:
+            owner = owner_of(self._lease.seen_owner)
+            note(f"{shown(self.url)}: taking over from {owner}, which cannot reach its sink or its disk")
+        elif has_notified and is_standby:
             note(f"{shown(self.url)}: taking over from {owner}")
+
+    def _should_offer(self) -> bool:
+        causes = {f"this process could not reach {shown(name)}": self._outages.lasted_s(name) for name in self._sinks}
+        causes[f"the disk of {shown(self._work.path)} has stalled"] = self._disk.stalled_s
+        self._offer_cause = next((cause for cause, lasted_s in causes.items() if lasted_s >= OFFER_AFTER_S), "")
+        return bool(self._offer_cause)
 
     def check(self) -> None:
         """Raises OutputExistsError if another process has taken over. Waits while the lease cannot be renewed."""
@@ -152,9 +172,10 @@ class StateHolder:
 
     def lost(self) -> OutputExistsError:
         """Returns the error for a lease that is no longer held."""
+        cause = f"because {self._offer_cause}" if self._offer_cause else "or its state was deleted"
         return OutputExistsError(
-            f"another process has taken over the stream, or its state was deleted: {shown(self.url)}: to wait until "
-            "this process can take over again, start the stream with standby=True"
+            f"another process has taken over the stream, {cause}: {shown(self.url)}: to wait until this process can "
+            "take over again, start the stream with standby=True"
         )
 
     @contextlib.contextmanager

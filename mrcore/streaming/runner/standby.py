@@ -101,7 +101,7 @@ def _run_in_store(plan: StreamPlan, began: Began, waits: Callable[[], None], sto
 
     url = os.fsdecode(plan.state)
     while True:
-        with StateHolder(url, plan.outages, stopped) as holder:
+        with StateHolder(url, plan.outages, stopped, [end.name for end in plan.ends]) as holder:
             try:
                 holder.wait_for_lease(is_standby=plan.settings.standby)
                 return _take_over_and_run(plan, holder, began)
@@ -113,6 +113,7 @@ def _run_in_store(plan: StreamPlan, began: Began, waits: Callable[[], None], sto
                     raise
                 if not plan.settings.standby:
                     raise holder.lost() from None
+        plan.outages.forget()
         waits()
         note(f"{shown(url)}: another process has taken over the stream, so this one stands by")
         if stopped.is_set():

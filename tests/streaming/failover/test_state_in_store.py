@@ -15,7 +15,7 @@ from mrcore.errors import CorruptionError
 from mrcore.storage.inputs.attachments import STORES_VARIABLE
 from mrcore.storage.job_history.stream_records import forget_record
 from mrcore.storage.stores import access, lease
-from mrcore.streaming.failover import holder, store_folder
+from mrcore.streaming.failover import disk_probe, holder, store_folder
 from mrcore.streaming.failover.entries import decode_entry, encode_entry
 from mrcore.streaming.failover.journal import StoreJournal
 from mrcore.streaming.failover.read_only import read_contents
@@ -464,3 +464,62 @@ def test_an_epoch_does_not_overwrite_the_newer_progress_of_a_sink(tmp_path, monk
     sink.join()
     stream.stop()
     assert None not in stored_notes[stored_notes.index(b"newer") :]
+
+
+class CutOffChain(Chain):
+    """A sink that this process cannot reach once ``is_cut_off`` is set."""
+
+    is_cut_off = False
+
+    def _note_call(self):
+        if self.is_cut_off:
+            raise mr.Unavailable("no route to the server")
+
+
+def cut_off_holder(tmp_path, objects, monkeypatch, **options):
+    """Returns a holder that offers its lease, because it has a row for a sink that it cannot reach, and that sink."""
+    monkeypatch.setattr(holder, "OFFER_AFTER_S", 0.1)
+    monkeypatch.setattr(disk_probe, "PROBE_EVERY_S", 600)  # a slow sync would offer the lease too
+    sink = CutOffChain(tmp_path)
+    Log(tmp_path).send_clicks(1)
+    stream = clicks(tmp_path).submit(sink, state=URL, epoch="20ms", **options)
+    until(sink.rows)
+    sink.is_cut_off = True
+    Log(tmp_path).send_clicks(1)
+    until(lambda: is_offered(objects, 1))
+    return stream, sink
+
+
+def is_offered(objects, number):
+    return json.loads((objects / f"leases/lease-{number}").read_text()).get("is_offered", False)
+
+
+@pytest.mark.parametrize("is_standby", [False, True])
+def test_a_holder_that_cannot_reach_its_sink_gives_way_to_a_standby(tmp_path, objects, monkeypatch, capsys, is_standby):
+    first, sink = cut_off_holder(tmp_path, objects, monkeypatch, standby=is_standby)
+    second = clicks(tmp_path).submit(Chain(tmp_path), state=URL, epoch="20ms", standby=True)
+    until(lambda: len(sink.rows()) == 2)
+    assert "which cannot reach its sink" in capsys.readouterr().err
+    if is_standby:
+        until(lambda: first.is_standby)
+        assert not first._plan.outages.current, "or it would offer its next lease at once"
+        sink.is_cut_off = False
+        second.stop()
+        Log(tmp_path).send_clicks(1)
+        first.drain()
+    else:
+        with pytest.raises(mr.OutputExistsError, match=r"taken over the stream, because .* could not reach chain"):
+            first.wait()
+        Log(tmp_path).send_clicks(1)
+        second.drain()
+    assert [row["ts"] for row in sink.rows()] == [0, 1, 2]
+
+
+def test_without_a_standby_a_holder_waits_for_its_sink(tmp_path, objects, monkeypatch):
+    stream, sink = cut_off_holder(tmp_path, objects, monkeypatch)
+    with pytest.raises(mr.OutputExistsError, match="the stream is already running"):
+        clicks(tmp_path).submit(Chain(tmp_path), state=URL).wait()
+    sink.is_cut_off = False
+    until(lambda: not is_offered(objects, 1))
+    stream.drain()
+    assert [row["ts"] for row in sink.rows()] == [0, 1]
