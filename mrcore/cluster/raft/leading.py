@@ -2,11 +2,15 @@
 
 An entry is committed when a quorum has stored it, and it or a later such entry is from the leader's own term (section
 3.6.2). So a new leader first appends a no-op entry; only then can it determine the commit index.
+
+A follower acknowledges only durable entries. If it later lacks one of them, its state was restored from a copy or cut
+short, and it may have forgotten its votes too. The leader then refuses it for the rest of the term.
 """
 
 from __future__ import annotations
 
 import zlib
+from typing import NamedTuple
 
 from mrcore.cluster.raft.actions import EndRead
 from mrcore.cluster.raft.entries import Entry, Group, Kind, encode_group
@@ -20,11 +24,19 @@ if TYPE_CHECKING:
     from mrcore.cluster.raft.node import RaftNode
 
 
+class LostEntries(NamedTuple):
+    """The proof that a follower has lost entries that it had acknowledged."""
+
+    acknowledged: int  # the last index that it has acknowledged
+    last: int  # the last index that it has now
+
+
 class _Peer:
     """The leader's replication state for one follower.
 
     Attributes:
         match: the index up to which both logs are known to match.
+        match_round: the heartbeat round in which ``match`` last grew.
         next: the index of the first entry that has not been sent.
         batches: the number of unacknowledged messages with entries.
         is_probed: whether the leader is still searching for where the logs diverge, one message at a time.
@@ -41,6 +53,7 @@ class _Peer:
         "last_message_ns",
         "last_reply_ns",
         "match",
+        "match_round",
         "next",
         "offset",
         "round",
@@ -49,6 +62,7 @@ class _Peer:
 
     def __init__(self, following: int, now_ns: int) -> None:
         self.match = 0
+        self.match_round = 0
         self.next = following
         self.batches = 0
         self.is_probed = True
@@ -60,12 +74,17 @@ class _Peer:
 
 
 class Leading:
-    """The replication state and pending reads of one node while it leads one term."""
+    """The replication state and pending reads of one node while it leads one term.
+
+    Attributes:
+        refused: the members that have lost entries. They are sent nothing, and count toward no quorum.
+    """
 
     def __init__(self, node: RaftNode) -> None:
         self._node = node
         config = node.config
-        self._peers: dict[str, _Peer] = {}
+        self._peers: dict[str, _Peer] = {}  # all other members, except for the refused ones
+        self.refused: dict[str, LostEntries] = {}
         # The current heartbeat round, and the index of this leader's first entry.
         self._round = 0
         self._term_start_index = node.log.last + 1
@@ -91,10 +110,11 @@ class Leading:
     def _update_peers(self) -> None:
         """Updates the set of followers to match the latest membership in the log."""
         node = self._node
+        self.refused = {name: loss for name, loss in self.refused.items() if name in node.log.group.all}
         self._peers = {
             name: self._peers.get(name) or _Peer(node.log.last + 1, node.now_ns)
             for name in node.log.group.all
-            if name != node.me
+            if name != node.me and name not in self.refused
         }
 
     # ---- entries ------------------------------------------------------------------------------------
@@ -148,7 +168,10 @@ class Leading:
         """Advances the commit index to the last entry of this term that a quorum has stored."""
         node = self._node
         voters = self._node.log.group.voters
-        matches = [node.durable if name == node.me else self._peers[name].match for name in voters]
+        matches = [
+            node.durable if name == node.me else 0 if name in self.refused else self._peers[name].match
+            for name in voters
+        ]
         index = sorted(matches, reverse=True)[node.log.group.quorum - 1]
         if index > node.commit and node.log.term_at(index) == node.term:
             node.commit_to(index)
@@ -256,6 +279,16 @@ class Leading:
         peer = self._peers.get(name)
         if peer is None:
             return
+        # Only the rejection of a message that was sent after the acknowledgement had arrived contradicts it. Earlier
+        # rejections may just be late.
+        if isinstance(message, Appended) and not message.fits and message.round > peer.match_round:
+            if message.match < peer.match and peer.match >= self._term_start_index:
+                self.refused[name] = LostEntries(peer.match, message.match)
+                del self._peers[name]
+                return
+            # Before the follower has an entry of this term, a low hint proves nothing, since it may skip a conflicting
+            # term. No commit rests on its progress yet, so the leader can start over from the hint.
+            peer.match = min(peer.match, message.match)
         peer.last_reply_ns = self._node.now_ns
         peer.round = max(peer.round, message.round)
         snapshot_index = self._node.log.snapshot.index
@@ -263,7 +296,9 @@ class Leading:
             peer.offset = message.offset if message.index == snapshot_index else 0
             peer.batches = 0
         elif message.fits:
-            peer.match = max(peer.match, message.match)
+            if message.match > peer.match:
+                peer.match = message.match
+                peer.match_round = self._round
             if peer.next > snapshot_index or peer.match >= snapshot_index:  # otherwise it still needs the snapshot
                 peer.next = max(peer.next, peer.match + 1)
                 peer.is_probed = False

@@ -21,7 +21,7 @@ from typing import NamedTuple
 from mrcore.cluster.raft.actions import Action, Commit, EndRead, ReportRole, Restore, Role, Send, Write
 from mrcore.cluster.raft.config import RaftConfig
 from mrcore.cluster.raft.entries import Entry, Group
-from mrcore.cluster.raft.leading import Leading
+from mrcore.cluster.raft.leading import Leading, LostEntries
 from mrcore.cluster.raft.log import RaftLog, Snapshot
 from mrcore.cluster.raft.messages import (
     Append,
@@ -147,6 +147,17 @@ class RaftNode:
             self._election_ns = now_ns + self._rng.randrange(1 + self.config.election_ns // 4)
         return self._take_actions()
 
+    def step_down(self, now_ns: int) -> list[Action]:
+        """Gives up the leadership, for example because clients cannot reach this node. Does nothing on a follower.
+
+        The node stays out of the next election, unless no other node wins it.
+        """
+        self.now_ns = now_ns
+        if self._leading is not None:
+            self.follow(self.term)
+            self._election_ns += 2 * self.config.election_ns  # the longest timeout of the others
+        return self._take_actions()
+
     def written(self, number: int, now_ns: int) -> list[Action]:
         """Records that all writes up to ``number`` are durable, and releases the messages that waited for them."""
         self.now_ns = now_ns
@@ -187,6 +198,13 @@ class RaftNode:
     def behind(self) -> dict[str, int]:
         """Returns the number of entries that each responsive node lacks; empty if this node is not the leader."""
         return {} if self._leading is None else self._leading.behind()
+
+    def refused(self) -> dict[str, LostEntries]:
+        """Returns the members that this leader refuses, because they have lost entries that they had acknowledged.
+
+        Stop such a node, remove it from the group, and add it again under a new name.
+        """
+        return {} if self._leading is None else dict(self._leading.refused)
 
     def change(self, group: Group, now_ns: int) -> tuple[int, list[Action]]:
         """Proposes a membership change. Returns its index and the actions, like :meth:`propose`.

@@ -114,6 +114,7 @@ class Process:
         if self.applied - self.node.log.snapshot.index >= world.entries_max:
             self.compact()
         world.laws.is_short(self)
+        world.counts["refusals"] += len(self.node.refused())
         self.wait()
 
     # ---- the disk and the time

@@ -33,6 +33,7 @@ def play(seed, theme="", store=Store):
         world.run(world.rng.randrange(200 * MS))
     if theme not in OUTSIDE:
         recover(world)
+        world.laws.check(not world.counts["refusals"], "no false refusal", "a node with a sound disk was refused")
     finish(world)
     return world
 

@@ -277,3 +277,51 @@ def test_a_removed_leader_leads_until_its_removal_is_committed():
     assert any(isinstance(one, Commit) for one in done)
     assert node.role is Role.FOLLOWER
     assert node.pass_time(node.due_ns) == []
+
+
+def leader_with_acknowledgement(*terms, match):
+    """Returns a leader whose follower "b" has acknowledged entries, one heartbeat round after that."""
+    node = node_of(*terms)
+    write(node, lead(node))
+    node.receive("b", Appended(node.term, 0, match, True), node.now_ns)
+    return node, said(node.pass_time(node.due_ns))[-1].round
+
+
+def test_a_follower_that_has_lost_acknowledged_entries_is_refused():
+    node, heartbeat_round = leader_with_acknowledgement(1, 1, match=3)
+    assert node.receive("b", Appended(2, heartbeat_round, 1, False), node.now_ns) == []
+    assert node.refused() == {"b": (3, 1)}
+    assert "b" not in node.behind()
+    index, actions = node.propose([b"x"], node.now_ns)
+    actions += write(node, actions) + node.receive("b", Appended(2, heartbeat_round, index, True), node.now_ns)
+    actions += node.pass_time(node.due_ns)
+    assert {action.to for action in actions if isinstance(action, Send)} <= {"c"}
+    assert node.commit < index
+    node.receive("c", Appended(2, heartbeat_round, index, True), node.now_ns)
+    assert node.commit == index
+    node.change(Group(("a", "c")), node.now_ns)
+    assert node.refused() == {}
+
+
+def test_a_late_rejection_proves_no_loss():
+    node, heartbeat_round = leader_with_acknowledgement(1, 1, match=3)
+    node.receive("b", Appended(2, heartbeat_round - 1, 1, False), node.now_ns)
+    assert node.refused() == {}
+    assert node.behind()["b"] == 0
+
+
+def test_a_follower_that_was_still_catching_up_is_sent_what_it_asks_for():
+    """Its hint may skip a conflicting term, so it proves no loss."""
+    node, heartbeat_round = leader_with_acknowledgement(1, 1, 1, match=2)
+    (append,) = said(node.receive("b", Appended(2, heartbeat_round, 0, False), node.now_ns))
+    assert append.before == 0
+    assert node.refused() == {}
+
+
+def test_a_leader_that_steps_down_lets_the_others_stand_first():
+    node = node_of()
+    write(node, lead(node))
+    node.step_down(node.now_ns)
+    assert node.role is Role.FOLLOWER
+    assert node.due_ns - node.now_ns >= 3 * node.config.election_ns
+    assert said(node.receive("b", AskVote(2, 1, 1, True), node.now_ns)) == [Vote(2, True, True)]

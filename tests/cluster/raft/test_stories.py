@@ -1,5 +1,7 @@
 """Stories of a group and its clients. Whatever goes wrong, no law is broken, and when all is well they go on."""
 
+import contextlib
+
 import pytest
 from each import each
 from raft_laws import SECOND, BrokenLawError
@@ -41,6 +43,14 @@ def test_invariants_detect_faults_that_raft_cannot_tolerate(theme):
     with pytest.raises(BrokenLawError):
         for seed in range(SEEDS_BLIND):
             play(seed, theme)
+
+
+def test_a_leader_notices_an_old_disk():
+    def refusals(seed):
+        with contextlib.suppress(AssertionError):
+            return play(seed, "old disks").counts["refusals"]
+
+    assert any(map(refusals, range(SEEDS_BLIND)))
 
 
 class ForgetfulStore(Store):
