@@ -37,6 +37,8 @@ if TYPE_CHECKING:
 
 CONNECT_NS = 5_000_000_000
 """The connect timeout per address: long enough for the kernel to send three SYNs."""
+IMPATIENT_NS = 2_000_000_000
+"""The timeout of connecting, and again of the handshake, if another coordinator can be tried instead."""
 
 
 def dialler_greeting(role: Role, identity: str, tokens: TokenSource) -> Callable[[bytes, int], Handshake]:
@@ -65,6 +67,7 @@ class Dialler:
         is_plain: whether the peer listens without TLS.
         lease_s: how long the peer's machine may be silent before the kernel closes the connection.
         in_small_packets: whether to limit the TCP segments of both sides to a size that every network carries.
+        is_impatient: whether to move on to the next endpoint after ``IMPATIENT_NS``. The last one gets the full time.
 
     Raises:
         MrcoreError: no file descriptor is available for a socket.
@@ -82,6 +85,7 @@ class Dialler:
         is_plain: bool = False,
         lease_s: float = LEASE_S,
         in_small_packets: bool = False,
+        is_impatient: bool = False,
     ) -> None:
         assert endpoints
         self._context = None if is_plain else dialler_context()
@@ -93,6 +97,7 @@ class Dialler:
         self._connected = connected
         self._failed = failed
         self._in_small_packets = in_small_packets
+        self._is_impatient = is_impatient
         self._link: socket.socket | None = None  # while TCP connects
         self._greeting: Greeting | None = None  # during TLS and the handshake
         self._deadline_ns = 0
@@ -127,6 +132,9 @@ class Dialler:
         self._link = None
         self._greeting = None
 
+    def _timeout_ns(self, full_ns: int) -> int:
+        return min(full_ns, IMPATIENT_NS) if self._is_impatient and len(self._remaining_endpoints) > 1 else full_ns
+
     # ---- TCP ------------------------------------------------------------------------------------
 
     def _dial_next(self) -> None:
@@ -140,7 +148,7 @@ class Dialler:
         set_options(link, self._lease_s)
         if self._in_small_packets:
             link.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, SEGMENT_BYTES)
-        self._deadline_ns = time.monotonic_ns() + CONNECT_NS
+        self._deadline_ns = time.monotonic_ns() + self._timeout_ns(CONNECT_NS)
         self._timeout_reason = "no answer"
         error_code = link.connect_ex(endpoint.place)
         if error_code in (0, errno.EINPROGRESS):
@@ -157,7 +165,7 @@ class Dialler:
             return
         now_ns = time.monotonic_ns()
         self._link = None
-        self._deadline_ns = now_ns + TIMEOUT_NS
+        self._deadline_ns = now_ns + self._timeout_ns(TIMEOUT_NS)
         tls = None if self._context is None else TlsFilter(self._context, pin=self._pin)
         connection = TcpConnection(link, self._watch, tls)
         greeting = Greeting(connection, str(self._remaining_endpoints[0]), self._begin, self._deadline_ns)

@@ -66,11 +66,13 @@ class AuthenticatedConnection(NamedTuple):
 
     Attributes:
         rest: bytes received after the handshake, which are the start of the message stream.
+        address: the peer's endpoint, if the connection has a single one.
     """
 
     connection: PeerConnection
     peer: Peer
     rest: bytes
+    address: str = ""
 
 
 class Greeting:
@@ -150,7 +152,9 @@ class Greeting:
                 raise (step.error or self._why_ended()) from None
         if step.error is not None:
             raise step.error
-        return None if step.peer is None else AuthenticatedConnection(self.connection, step.peer, step.rest)
+        if step.peer is None:
+            return None
+        return AuthenticatedConnection(self.connection, step.peer, step.rest, self.peer_address)
 
     def _why_ended(self) -> AuthenticationError | ProtocolError:
         """Returns the error for a connection that ended during the handshake."""

@@ -3,6 +3,9 @@
 The backoff starts at 0.2 seconds and doubles up to 1.5 seconds. Names are resolved again each time, on a separate
 thread, because that may take seconds. After a connection has broken, later ones use small packets, because a tunnel
 that silently drops large packets would break every connection (RFC 2923, section 2.1).
+
+The kernel of a frozen coordinator still accepts connections. So with several addresses, each gets only a short time to
+authenticate, and those that did not answer move to the end of the list.
 """
 
 from __future__ import annotations
@@ -14,7 +17,7 @@ from typing import Protocol
 
 from mrcore.errors import MrcoreError
 from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses, resolve
-from mrcore.net.dialler import Dialler, dialler_greeting
+from mrcore.net.dialler import IMPATIENT_NS, Dialler, dialler_greeting
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -31,6 +34,8 @@ _JITTER_RANDOM = random.Random()  # separate from the global generator, which th
 FIRST_PAUSE_S = 0.2
 LAST_PAUSE_S = 1.5
 REDIRECT_PAUSE_S = 0.02
+PATIENT_EVERY = 5
+"""Every fifth of a series of slow attempts waits the full time, because the leader may merely be overloaded."""
 NEVER = float("inf")
 
 
@@ -97,6 +102,9 @@ class Redialler:
         self._has_connected = False
         self._recent_redirects = 0
         self._last_redirect_s = 0.0
+        self._dialled: dict[Endpoint, Address] = {}  # the endpoints of the current attempt, in order
+        self._dialled_ns = 0  # when it began
+        self._slow_attempts = 0  # how many in a row have taken longer than ``IMPATIENT_NS``
 
     def redirect_to(self, where: str) -> None:
         """Moves the leader's address to the front, and schedules a connection attempt soon.
@@ -145,41 +153,53 @@ class Redialler:
 
     def _look_up(self) -> None:
         """Resolves all addresses on a background thread, then continues with dialling on the loop thread."""
-        endpoints: list[Endpoint] = []
+        endpoints: dict[Endpoint, Address] = {}
         errors: list[MrcoreError] = []
         for address in self._addresses:
             try:
-                endpoints += resolve(address)
+                for endpoint in resolve(address):
+                    endpoints.setdefault(endpoint, address)
             except MrcoreError as error:
                 errors.append(error)
         self._loop.soon(lambda: self._dial(endpoints, errors))
 
-    def _dial(self, endpoints: list[Endpoint], resolve_errors: list[MrcoreError]) -> None:
+    def _dial(self, endpoints: dict[Endpoint, Address], resolve_errors: list[MrcoreError]) -> None:
         if self._is_closed:
             return
+        self._dialled = endpoints
+        self._dialled_ns = time.monotonic_ns()
         if not endpoints:
             self._fail(resolve_errors[0])
             return
         try:
             begin = dialler_greeting(*self._me, self._tokens)
             self._dialler = Dialler(
-                endpoints,
+                list(endpoints),
                 begin,
                 self._loop.watch,
                 self._connected,
                 self._fail,
                 pin=self._pin,
                 in_small_packets=self._has_connected,
+                is_impatient=len(self._addresses) > 1 and (self._slow_attempts + 1) % PATIENT_EVERY != 0,
             )
         except MrcoreError as error:  # the token file is corrupt, or there are too many open files
             self._fail(error)
 
     def _connected(self, authenticated: AuthenticatedConnection) -> None:
-        self._dialler = None
+        self._end_attempt()
+        address = next(address for endpoint, address in self._dialled.items() if str(endpoint) == authenticated.address)
+        index = self._addresses.index(address)
+        self._addresses = [*self._addresses[index:], *self._addresses[:index]]
         self._pause_s = FIRST_PAUSE_S
         self._has_connected = True
         self._on_connected(authenticated)
 
     def _fail(self, error: MrcoreError) -> None:
-        self._dialler = None
+        self._end_attempt()
         self._on_failed(error)
+
+    def _end_attempt(self) -> None:
+        self._dialler = None
+        is_slow = time.monotonic_ns() - self._dialled_ns >= IMPATIENT_NS
+        self._slow_attempts = self._slow_attempts + 1 if is_slow else 0

@@ -5,6 +5,8 @@ steps, and the workers' reports on its attempts. So it mirrors the coordinator's
 disconnect or a restart it submits the same steps again. It fetches the outputs that it needs from the workers that hold
 them.
 
+A driver sends a heartbeat every two seconds, and leaves a coordinator that stays silent.
+
 Records, stages and options are opaque here; :mod:`mrcore.distributed.driver.submissions` encodes and checks them.
 """
 
@@ -29,6 +31,7 @@ from mrcore.wire.view_messages import AskView, View
 FROM_DRIVER_BYTES_MAX = 64 << 20
 """The size limit of a driver's message. A step can be large, since it lists the size and hosts of each task."""
 TO_DRIVER_BYTES_MAX = 256 << 20
+DRIVER_HEARTBEAT_S = 2.0
 
 Opaque = Annotated[bytes, msgspec.Meta(max_length=FROM_DRIVER_BYTES_MAX)]
 
@@ -110,6 +113,10 @@ class JobOpened(_Message, frozen=True, tag="job_opened"):
     workers: int = 0  # how many workers have these slots
 
 
+class DriverHeard(_Message, frozen=True, tag="driver_heard"):
+    """Answers a driver's heartbeat."""
+
+
 class StepKnown(_Message, frozen=True, tag="step_known"):
     """Answers SubmitStep once the step is durable, with its state according to the journal."""
 
@@ -167,7 +174,7 @@ class JobLeft(_Message, frozen=True, tag="job_left"):
 
 
 class JobWaits(_Message, frozen=True, tag="job_waits"):
-    """Reports why no worker can run a step. An empty reason means that a worker can."""
+    """Reports why a step makes no progress. An empty reason means that it goes on."""
 
     step: Name
     reason: Text
@@ -199,6 +206,7 @@ FromDriver = (
 )
 ToDriver = (
     JobOpened
+    | DriverHeard
     | StepKnown
     | RecordWritten
     | AttemptStarted

@@ -2,6 +2,7 @@
 
 :class:`Introduce` opens each connection. A coordinator announces the blobs of a step with :class:`OfferBlobs`. The
 receiver pulls them with :class:`AskPiece` and :class:`BlobPiece`, and confirms with :class:`HaveBlobs`.
+Only Raft coordinators send :class:`Redirected` and :class:`RefuseMember`.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ import msgspec
 
 from mrcore.wire.blob_messages import BlobBytes, BlobName
 from mrcore.wire.cluster_fields import Name, Text
+from mrcore.wire.greetings import Role
 
 COORDINATORS_MAX = 64
 BLOBS_MAX = 1 << 20
@@ -48,3 +50,16 @@ class HaveBlobs(msgspec.Struct, frozen=True, array_like=True, tag="have_blobs"):
     """Confirms that the sender has all blobs of a step."""
 
     step: Name
+
+
+class Redirected(msgspec.Struct, frozen=True, array_like=True, tag="redirected"):
+    """Tells the leader that a follower has sent it a worker or a driver."""
+
+    role: Role
+
+
+class RefuseMember(msgspec.Struct, frozen=True, array_like=True, tag="refuse_member"):
+    """Tells a follower that it has lost entries that it had acknowledged, and must stop."""
+
+    name: Text  # its name in the log; a successor at the same address has another one
+    problem: Text

@@ -12,9 +12,14 @@ _ENTRIES_MAX = 1 << 20
 
 
 class AskView(msgspec.Struct, frozen=True, array_like=True, tag="ask_view"):
-    """Asks for a :class:`View`."""
+    """Asks for a :class:`View`, or serves as a driver's heartbeat.
+
+    The heartbeat has no message type of its own, because the coordinators of earlier releases would close the
+    connection. They ignore the last field and send a view, which shows just as well that they are alive.
+    """
 
     wants_metrics: bool = False
+    is_heartbeat: bool = False  # the reply is :class:`mrcore.wire.driver_messages.DriverHeard`
 
 
 class SeenWorker(msgspec.Struct, frozen=True, array_like=True):
@@ -50,6 +55,7 @@ class SeenCoordinator(msgspec.Struct, frozen=True, array_like=True):
     address: Text
     leads: bool
     behind: Count | None  # log entries that it lacks; None if it does not respond
+    refusal: Text = ""  # why the leader refuses it, and what to do
 
 
 class SeenLog(msgspec.Struct, frozen=True, array_like=True):

@@ -169,11 +169,14 @@ def _log_lines(log: SeenLog) -> list[str]:
     def state(coordinator: SeenCoordinator) -> str:
         if coordinator.leads:
             return f"leads in {_term_of(log)} {log.term}"
+        if coordinator.refusal:
+            return "refused"
         lag = f"{coordinator.behind:,} entries behind" if coordinator.behind else "up to date"
         return "does not answer" if coordinator.behind is None else lag
 
     rows = [[coordinator.address, state(coordinator)] for coordinator in log.coordinators]
-    return table(["coordinator", f"of {log.final:,} entries"], rows)
+    refusals = [f"coordinator {row.address} is refused: {row.refusal}" for row in log.coordinators if row.refusal]
+    return [*table(["coordinator", f"of {log.final:,} entries"], rows), *refusals]
 
 
 def run_metrics(arguments: argparse.Namespace, closed: set[int]) -> int:

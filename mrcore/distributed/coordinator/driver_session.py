@@ -85,6 +85,11 @@ class DriverSession:
         """Whether a driver is connected."""
         return self._connection is not None
 
+    @property
+    def pending_steps(self) -> list[str]:
+        """The steps that wait for their blobs to be uploaded or replicated."""
+        return list(self._pending_submissions)
+
     def serves(self, connection: Connection) -> bool:
         """Returns False if another driver connection has replaced the given one."""
         return self._connection is None or self._connection is connection
@@ -205,6 +210,8 @@ class DriverSession:
                 self._server.backend.confirm_leadership(
                     lambda log: self._server.datasets.ask(message, self.queue_message)
                 )
+            case AskView(is_heartbeat=True):
+                self.queue_message(wire.DriverHeard())
             case AskView():
                 self._server.backend.confirm_leadership(
                     lambda log: self._send_cluster_view(log, wants_metrics=message.wants_metrics)

@@ -68,6 +68,11 @@ REFUSAL_S = 90.0
 
 A refused worker that is still running retries twice in that time.
 """
+SLOW_LOG_S = 3.0
+"""Drivers are told of a write to the log that takes this long.
+
+Two seconds later, a stalled disk may block all messages, because of their timestamps (:mod:`mrcore.net.process_clock`).
+"""
 
 
 class ServerOptions(NamedTuple):
@@ -109,6 +114,7 @@ class ClusterServer:
         worker_connections: the latest connection of each worker, by worker name.
         public_host: the address at which other machines reach this one, or empty until one has connected.
         refusals: the time and reason of each worker's latest refusal.
+        last_heard_s: when bytes last arrived from any worker, and from any driver. Any thread may read it.
         finished: for each step not yet submitted, the attempts that count as committed when it starts.
 
     Raises:
@@ -141,6 +147,7 @@ class ClusterServer:
         self.ports = machine.ports
         self.worker_connections = dict[str, WorkerEnd]()
         self.public_host = ""
+        self.last_heard_s = {Role.WORKER: 0.0, Role.DRIVER: 0.0}
         self.refusals: dict[str, tuple[float, str]] = {}
         self.finished: dict[str, list[AttemptCommitted]] = {}
         self._clocks = ClockWatch(self.note)
@@ -158,7 +165,7 @@ class ClusterServer:
         self.questions = InputQuestions(self.coordinator)
         self.datasets = DatasetCatalog(self.coordinator, self.worker_connections, secret, self._note, self.time)
         self._waits = StepWaits(
-            self.coordinator.scheduler.why_waiting,
+            self._why_waiting,
             lambda step, reason: self.notify_driver(step, driver_wire.JobWaits(step, clipped(reason, TEXT_MAX))),
         )
         for job in self._ledger.jobs.values():
@@ -339,7 +346,7 @@ class ClusterServer:
             for driver_session in list(self.driver_sessions.values()):
                 with contained(self, f"job {driver_session.job}", functools.partial(self._remove_job, driver_session)):
                     self._tick_driver_session(driver_session, now)
-            self._waits.check_steps([name for name, step in self._ledger.jobs.items() if not step.outcome], now)
+            self._report_waits(now, now_ns)
         elif not self.coordinator.scheduler.next_retry_delay_s(now_ns, TICK_S):
             self.coordinator.tick(now_ns)
         self._flush(now_ns)
@@ -348,6 +355,20 @@ class ClusterServer:
                 with contained(self, f"job {driver_session.job}", functools.partial(self._remove_job, driver_session)):
                     driver_session.send_deferred_replies()
             driver_session.flush()
+
+    def _report_waits(self, now: float, now_ns: int) -> None:
+        """Tells drivers why their steps make no progress."""
+        steps = [name for name, step in self._ledger.jobs.items() if not step.outcome]
+        steps += [step for driver_session in self.driver_sessions.values() for step in driver_session.pending_steps]
+        is_log_slow = self._journal.is_writing and now_ns - self._written_ns >= SLOW_LOG_S * 1e9
+        stall = "a write to the coordinator's log has not finished: check the disk of each coordinator"
+        self._waits.check_steps(dict.fromkeys(steps), now, stall if is_log_slow else "")
+
+    def _why_waiting(self, step: str) -> str:
+        driver_session = self.driver_sessions.get(job_of_step(step))
+        if driver_session is not None and step in driver_session.pending_steps:
+            return "its files are still being copied to the coordinators' disks"
+        return self.coordinator.scheduler.why_waiting(step)
 
     def _tick_driver_session(self, driver_session: DriverSession, now: float) -> None:
         """Sends a session's deferred replies, and removes its job if the driver has ended it or timed out."""

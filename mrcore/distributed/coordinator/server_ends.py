@@ -22,6 +22,7 @@ from mrcore.wire import cluster_messages as wire
 from mrcore.wire import driver_messages as driver_wire
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
 from mrcore.wire.driver_messages import FROM_DRIVER, FROM_DRIVER_BYTES_MAX
+from mrcore.wire.greetings import Role
 from mrcore.wire.stamped_frames import StampedFrames
 
 TYPE_CHECKING = False
@@ -105,6 +106,7 @@ class WorkerEnd:
         """Passes bytes from the worker to the coordinator, or buffers them until the worker is admitted."""
         with self._contained():
             self._last_received = self._server.time.monotonic()
+            self._server.last_heard_s[Role.WORKER] = self._last_received
             if self._unread is None:
                 self._server.coordinator.receive(self._session, data, self._server.time.monotonic_ns())
             else:
@@ -238,6 +240,7 @@ class DriverEnd:
 
     def take(self, data: bytes) -> None:
         """Handles bytes from the driver, and closes the connection on an error."""
+        self._server.last_heard_s[Role.DRIVER] = self._server.time.monotonic()
         with contained(self._server, f"the connection of driver {self._identity}", self._end):
             try:
                 self._forward_to_session(data)

@@ -1,4 +1,4 @@
-"""Detects steps that no worker can run, so that their drivers can explain the stall to the user.
+"""Detects steps that cannot go on, so that their drivers can explain the stall to the user.
 
 A driver is notified once its step has waited for :data:`STALL_REPORT_DELAY_S`, and again only when the reason changes.
 """
@@ -36,23 +36,28 @@ class StepWaits:
         self._waits: dict[str, _Wait] = {}
         self._next_check = 0.0
 
-    def check_steps(self, steps: Iterable[str], now: float) -> None:
-        """Checks the given running steps for stalls, at most once a second."""
+    def check_steps(self, steps: Iterable[str], now: float, common_reason: str = "") -> None:
+        """Checks the given steps for stalls, at most once a second.
+
+        Args:
+            common_reason: a fault that holds up all steps. It is reported without a delay.
+        """
         if now >= self._next_check:
             self._next_check = now + STALL_CHECK_INTERVAL_S
             previous_waits = self._waits
             self._waits = {}
             for step in steps:
-                self._check_step(step, previous_waits.get(step) or _Wait(now, ""), now)
+                self._check_step(step, previous_waits.get(step) or _Wait(now, ""), now, common_reason)
 
     def forget(self, step: str) -> None:
         """Resets the tracking of a step, because a new driver may have resubmitted it."""
         self._waits.pop(step, None)
 
-    def _check_step(self, step: str, wait: _Wait, now: float) -> None:
+    def _check_step(self, step: str, wait: _Wait, now: float, common_reason: str) -> None:
         """Notifies the driver if the step has resumed, or has waited long enough for an unreported reason."""
-        reason = self._waiting_reason(step)
-        if reason != wait.reported_reason and (not reason or now - wait.since >= STALL_REPORT_DELAY_S):
+        reason = common_reason or self._waiting_reason(step)
+        is_due = common_reason or not reason or now - wait.since >= STALL_REPORT_DELAY_S
+        if reason != wait.reported_reason and is_due:
             self._report(step, reason)
             wait = wait._replace(reported_reason=reason)
         if reason:

@@ -164,7 +164,7 @@ class DriverJob:
     def _send_unwritten(self) -> None:
         """Pushes the job's memory-only blob, which holds its message sources, to the coordinator, if there is one."""
         if self._unwritten:
-            self._link.push_unwritten(BlobPiece(name_of_bytes(self._unwritten), 0, self._unwritten))
+            self._link.say(BlobPiece(name_of_bytes(self._unwritten), 0, self._unwritten))
 
     def submit(self, tasks: StepTasks, submission: Submission, *, stays: bool) -> None:
         """Submits the tasks of a step. Their results are delivered to ``tasks.inbox``."""
@@ -238,6 +238,12 @@ class DriverJob:
         self._note_wait("", str(error))
         if is_rejection(error):
             self.on_fetch_error(error)
+
+    def link_waits(self, reason: str) -> None:
+        """Reports that the coordinator is silent, or with "" that it answers again."""
+        if reason:
+            self._opened.put(MrcoreError(reason))
+        self._note_wait("", reason)
 
     def on_fetch_error(self, error: MrcoreError) -> None:
         """Fails all steps with the given error."""

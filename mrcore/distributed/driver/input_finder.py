@@ -61,7 +61,7 @@ def _ask(cluster: Cluster, question: FindInputs) -> InputList:
     """Returns the files at a path on a worker's host. Raises InputError if they cannot be listed."""
     location = shown(b"%s:%s" % (question.host.encode(), question.path))
     timeout_error = unreadable(f"cannot read: {location}: no answer: check that a worker is running there")
-    reply = ask(cluster, question, InputsFound, FIND_S, timeout_error)
+    reply = ask(cluster, question, InputsFound, FIND_S, timeout_error, awaited=f"a worker to list {location}")
     if reply.error:
         raise InputError(f"{location}: {reply.error}")
     return msgspec.msgpack.decode(reply.list, type=InputList)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
 import os
 import queue
 import time
 from typing import TypeVar
 
+from mrcore.base.notes import note
 from mrcore.distributed.builds import own_build
 from mrcore.errors import MrcoreError
 from mrcore.executors.local.pool import worker_pool
@@ -21,6 +23,8 @@ if TYPE_CHECKING:
 
 CONNECT_S = 30.0
 """The default timeout for reaching the coordinator."""
+NOTE_S = 8.0
+"""After this time, a note says what the caller is waiting for."""
 T = TypeVar("T")
 
 
@@ -32,6 +36,7 @@ def ask(
     silence: MrcoreError | None = None,
     *,
     connect_s: float | None = None,
+    awaited: str = "the coordinator's answer",
 ) -> T:
     """Sends a request to the coordinator, and returns its reply.
 
@@ -40,6 +45,7 @@ def ask(
         answer_s: the timeout for the reply, counted from when the coordinator is reached.
         silence: the error to raise when that timeout expires, or None for a generic one.
         connect_s: overrides ``CONNECT_S``.
+        awaited: names the reply in the note about a long wait.
 
     Raises:
         MrcoreError: the coordinator is unreachable, rejects the connection, or does not reply in time.
@@ -49,20 +55,27 @@ def ask(
     last_error = silence or MrcoreError("the coordinator does not answer: see its log")
     silence = last_error
     deadline = time.monotonic() + (connect_s or CONNECT_S)
+    note_at = time.monotonic() + NOTE_S
+    wait_reason = "the coordinator to answer"
     try:
-        while (remaining_s := deadline - time.monotonic()) > 0:
+        while (now := time.monotonic()) < deadline:
+            if now >= note_at:
+                note_at = math.inf
+                note(f"waiting for {wait_reason}")
             try:
-                reply = replies.get(timeout=remaining_s)
+                reply = replies.get(timeout=min(deadline, note_at) - now)
             except queue.Empty:
-                break
+                continue
             if isinstance(reply, kind):
                 return reply
             if is_rejection(reply):
                 raise reply
             if isinstance(reply, MrcoreError):
                 last_error = reply
+                wait_reason = f"the coordinator: {reply}"
             elif isinstance(reply, wire.JobOpened):
                 last_error = silence
+                wait_reason = awaited
                 deadline = time.monotonic() + answer_s
         raise last_error
     finally:
@@ -99,6 +112,11 @@ class _Asker:
     def link_failed(self, error: MrcoreError) -> None:
         """Queues a connection error, which is raised if no reply arrives."""
         self._answers.put(error)
+
+    def link_waits(self, reason: str) -> None:
+        """Queues the coordinator's silence as a connection error."""
+        if reason:
+            self.link_failed(MrcoreError(reason))
 
     def close(self) -> None:
         """Ends the temporary job and closes the connection."""

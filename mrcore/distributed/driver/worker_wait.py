@@ -5,9 +5,10 @@ from __future__ import annotations
 import math
 import time
 
+from mrcore.base.notes import note, without_repeated_notes
 from mrcore.distributed.builds import own_build
 from mrcore.distributed.driver.cluster_place import cluster_at
-from mrcore.distributed.driver.question import CONNECT_S, ask
+from mrcore.distributed.driver.question import CONNECT_S, NOTE_S, ask
 from mrcore.errors import MrcoreError, UsageError, WorkerLostError
 from mrcore.plan.options import check_number
 from mrcore.wire.handshake import is_rejection
@@ -39,10 +40,14 @@ def wait_for_workers(place: ClusterPlace, count: int, timeout_s: float | None) -
         raise UsageError(f"invalid timeout: {timeout_s!r}: give a number of seconds, or None to wait indefinitely")
     cluster = cluster_at(place)
     deadline = math.inf if timeout_s is None else time.monotonic() + timeout_s
+    note_at = time.monotonic() + NOTE_S
+    printed: set[str] = set()
+    workers = "a worker" if count == 1 else f"{count} workers"
     while True:
         connect_s = min(CONNECT_S, max(_CONNECT_S_MIN, deadline - time.monotonic()))
         try:
-            view = ask(cluster, AskView(), View, _ANSWER_S, connect_s=connect_s)
+            with without_repeated_notes(printed):
+                view = ask(cluster, AskView(), View, _ANSWER_S, connect_s=connect_s)
         except MrcoreError as error:
             if is_rejection(error):
                 raise
@@ -52,8 +57,10 @@ def wait_for_workers(place: ClusterPlace, count: int, timeout_s: float | None) -
             if ready >= count:
                 return ready
             shortfall = f"{ready} ready: {_reason(view)}"
+            if time.monotonic() >= note_at:
+                with without_repeated_notes(printed):
+                    note(f"waiting for {workers}: {shortfall}")
         if time.monotonic() >= deadline:
-            workers = "a worker" if count == 1 else f"{count} workers"
             raise WorkerLostError(f"gave up waiting for {workers} after {timeout_s:g} s: {shortfall}")
         time.sleep(_PAUSE_S)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.cluster.pbft.config import PbftConfig
 from mrcore.distributed.driver.driver_link import DriverLink
 from mrcore.distributed.driver.submissions import blobs_of
 from mrcore.distributed.pbft.quorum_link import QuorumLink, party_at
@@ -55,10 +56,6 @@ class OrderedDriverLink(DriverLink):
             return True
         return super().say(message)
 
-    def push_unwritten(self, blob: BlobPiece) -> None:
-        """Sends the job's memory-only blob to all coordinators, outside of consensus, whose log is on disk."""
-        self._group.files.push_unwritten(blob)
-
     def submit(self, step: str, submission: Submission) -> None:
         """Submits a step when enough coordinators have its files."""
         submit_step = super().submit
@@ -70,6 +67,14 @@ class OrderedDriverLink(DriverLink):
             self._group.status_query.ask(lambda log: self._owner.take(msgspec.structs.replace(message, log=log)))
         else:
             super().pass_on(message)
+
+    def _describe_silence(self, silent_s: float) -> str:
+        addresses = self._party.members.addresses
+        quorum = PbftConfig(size=len(addresses)).quorum
+        return (
+            f"the coordinators have not answered for {silent_s:g} s: check the processes and the disks of "
+            f"{', '.join(addresses)}, of which {quorum} are needed"
+        )
 
     def prove(self, step: str, stage: StageLedger, on_done: Callable[[object], None]) -> None:
         """Collects a quorum of signatures for a step's outputs, and passes the proof, or None, to the callback."""

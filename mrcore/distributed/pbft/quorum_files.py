@@ -76,7 +76,6 @@ class QuorumFiles:
         self._source = 0
         self._asked: dict[tuple[str, int], None] = {}  # pieces requested from the current source
         self._askers: dict[tuple[str, int], dict[int, None]] = {}  # the coordinators that have requested each piece
-        self._unwritten: BlobPiece | None = None  # the job's memory-only blob
 
     @property
     def due(self) -> float:
@@ -107,15 +106,8 @@ class QuorumFiles:
         for number in self._askers.pop((piece.blob, piece.offset), ()):
             self._connections.send_to_replica(number, piece)
 
-    def push_unwritten(self, blob: BlobPiece) -> None:
-        """Sends the job's memory-only blob to all coordinators. No step lists it, so none of them would request it."""
-        self._unwritten = blob
-        self._connections.broadcast(blob)
-
     def on_replica_connected(self, number: int) -> None:
-        """Resends the memory-only blob and the pending offers to a coordinator that has just connected."""
-        if self._unwritten is not None:
-            self._connections.send_to_replica(number, self._unwritten)
+        """Resends the pending offers to a coordinator that has just connected."""
         for offer in self._offers.values():
             self._connections.send_to_replica(number, offer.message)
 

@@ -4,7 +4,7 @@ Unlike :mod:`mrcore.distributed.pbft`, it tolerates only crashes and partitions,
 with ``raft_coordinator``.
 
 - The Raft node: ``raft_runner``, ``raft_disk`` and ``peer_links``.
-- The leader: ``takeover`` and ``raft_backend``.
+- The leader: ``takeover``, ``raft_backend`` and ``reachability``.
 - Followers: ``replica``, ``blob_retention`` and ``pending_connections``.
 - Membership: ``bootstrap``, ``known_peers`` and ``group_changes``.
 

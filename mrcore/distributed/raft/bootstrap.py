@@ -1,11 +1,13 @@
 """Bootstraps the log of a Raft group, either empty or from the journal of a standalone coordinator.
 
 A log is bootstrapped only once. A coordinator that has lost its log must not start again under its old name: it could
-vote twice in a term, or for a leader that lacks committed entries.
+vote twice in a term, or for a leader that lacks committed entries. The same holds if it has lost only the end of its
+log, which only the leader of that time can tell. So its refusal is recorded next to the log.
 """
 
 from __future__ import annotations
 
+import contextlib
 import os
 
 from mrcore.cluster.raft.entries import Group as Voters
@@ -14,10 +16,11 @@ from mrcore.distributed.coordinator.state_folder import RAFT, ensure_state_subdi
 from mrcore.distributed.raft.known_peers import belongs_to_group, forget_group
 from mrcore.distributed.raft.raft_disk import RaftDisk
 from mrcore.distributed.raft.replica import encode_image
-from mrcore.errors import CorruptionError, UsageError, shown
+from mrcore.errors import CorruptionError, MrcoreError, UsageError, shown
 from mrcore.executors.coordinator.file_log import FileLog
 from mrcore.scheduler.ledger import encode_ledger
 from mrcore.storage.filesystem.files import sync_directory, writing
+from mrcore.storage.filesystem.sealed import read_sealed, write_sealed
 from mrcore.storage.journals.disk import RealDisk
 from mrcore.storage.journals.journal_file import CORRUPT
 
@@ -27,6 +30,7 @@ if TYPE_CHECKING:
 
 _JOURNAL = b"journal"
 _OLD = b"journal-before-raft"
+_REFUSAL = b"refused"
 
 
 def open_disk(state: bytes, group: Group) -> RaftDisk:
@@ -41,6 +45,8 @@ def open_disk(state: bytes, group: Group) -> RaftDisk:
     # start.
     if not os.path.isdir(log_directory):
         _check_can_bootstrap(state, group)
+    elif (problem := read_sealed(os.path.join(log_directory, _REFUSAL))) is not None:
+        raise _refusal_error(state, group, problem.decode())
     try:
         disk = RaftDisk(
             RealDisk(ensure_state_subdirectory(state, RAFT)),
@@ -53,6 +59,18 @@ def open_disk(state: bytes, group: Group) -> RaftDisk:
         raise CorruptionError(f"{error}: remove {shown(log_directory)}, and {_lost_log_advice(group)}") from error
     _archive_standalone_journal(state)
     return disk
+
+
+def record_refusal(state: bytes, group: Group, problem: str) -> CorruptionError:
+    """Records that the leader has refused this log, so that it is not opened again. Returns the error to report."""
+    with contextlib.suppress(MrcoreError):  # the coordinator stops anyway, and this leader would refuse it again
+        write_sealed(os.path.join(state, RAFT, _REFUSAL), problem.encode())
+    return _refusal_error(state, group, problem)
+
+
+def _refusal_error(state: bytes, group: Group, problem: str) -> CorruptionError:
+    remedy = f"remove {shown(os.path.join(state, RAFT))}, and {_lost_log_advice(group)}"
+    return CorruptionError(f"the leader has refused this coordinator: {problem}: {remedy}")
 
 
 def _lost_log_advice(group: Group) -> str:

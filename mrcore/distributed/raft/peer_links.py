@@ -25,7 +25,7 @@ from mrcore.wire.blob_messages import AskPiece, BlobPiece
 from mrcore.wire.frames import FRAME_MAX
 from mrcore.wire.greetings import Role
 from mrcore.wire.payloads import decode_payload
-from mrcore.wire.peer_messages import HaveBlobs, Introduce, OfferBlobs
+from mrcore.wire.peer_messages import HaveBlobs, Introduce, OfferBlobs, Redirected, RefuseMember
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from mrcore.net.greeting import AuthenticatedConnection
     from mrcore.net.tokens import TokenSource
 
-RaftPeerMessage = Message | Introduce | OfferBlobs | HaveBlobs | AskPiece | BlobPiece
+RaftPeerMessage = Message | Introduce | OfferBlobs | HaveBlobs | AskPiece | BlobPiece | Redirected | RefuseMember
 _ANY: Any = (
     Append
     | Appended
@@ -49,6 +49,8 @@ _ANY: Any = (
     | HaveBlobs
     | AskPiece
     | BlobPiece
+    | Redirected
+    | RefuseMember
 )
 _DECODER: msgspec.msgpack.Decoder[RaftPeerMessage] = msgspec.msgpack.Decoder(_ANY)
 _encode = msgspec.msgpack.Encoder().encode

@@ -14,6 +14,7 @@ from mrcore.wire.stamped_frames import StampedFrames
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.net.greeting import AuthenticatedConnection
+    from mrcore.wire.greetings import Role
 
 PENDING_MAX = 4096
 PENDING_S = 2.0
@@ -48,8 +49,8 @@ class PendingConnections:
         self._pending = []
         return [pending.known for pending in connections]
 
-    def redirect(self, address: str) -> None:
-        """Sends the leader's address to the peers, and closes their connections.
+    def redirect(self, address: str) -> list[Role]:
+        """Sends the leader's address to the peers, closes their connections, and returns their roles.
 
         Args:
             address: empty if there is no leader. In that case only peers that have waited for ``PENDING_S`` get a
@@ -65,3 +66,4 @@ class PendingConnections:
                 known.connection.close()
             except OSError:  # the peer has disconnected
                 known.connection.abort()
+        return [known.peer.role for known, _ in leaving]

@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import os
 import threading
+import time
 from typing import NamedTuple
 
 from mrcore.cluster.raft.actions import Role as RaftRole
@@ -25,18 +26,20 @@ from mrcore.distributed.coordinator.replicated import CLOSE_S, ReplicatedCoordin
 from mrcore.distributed.coordinator.server import ClusterServer, ServerOptions
 from mrcore.distributed.coordinator.state_folder import RAFT
 from mrcore.distributed.raft.blob_retention import BlobRetention
-from mrcore.distributed.raft.bootstrap import open_disk
+from mrcore.distributed.raft.bootstrap import open_disk, record_refusal
 from mrcore.distributed.raft.group_changes import number_of
 from mrcore.distributed.raft.peer_links import PeerLinks
 from mrcore.distributed.raft.pending_connections import PendingConnections
 from mrcore.distributed.raft.raft_backend import RaftBackend, RaftLog
 from mrcore.distributed.raft.raft_runner import RaftRunner
+from mrcore.distributed.raft.reachability import Reachability
 from mrcore.distributed.raft.replica import Replica
 from mrcore.distributed.raft.takeover import Takeover, uncertainty
 from mrcore.errors import MrcoreError
 from mrcore.wire.blob_messages import AskPiece, BlobPiece
+from mrcore.wire.driver_messages import DRIVER_HEARTBEAT_S
 from mrcore.wire.greetings import Role
-from mrcore.wire.peer_messages import HaveBlobs, Introduce, OfferBlobs
+from mrcore.wire.peer_messages import HaveBlobs, Introduce, OfferBlobs, Redirected, RefuseMember
 from mrcore.wire.view_messages import SeenCoordinator, SeenLog
 
 TYPE_CHECKING = False
@@ -44,6 +47,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from mrcore.cluster.raft.actions import Commit, ReportRole, Restore
+    from mrcore.cluster.raft.leading import LostEntries
     from mrcore.cluster.raft.messages import Message
     from mrcore.distributed.driver.submissions import TaskBlob
     from mrcore.distributed.raft.peer_links import Group, RaftPeerMessage
@@ -83,6 +87,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         self._takeover: Takeover | None = None
         self._proposals: list[_Proposal] = []
         self._pending = PendingConnections()
+        self._reachability = Reachability(max(DRIVER_HEARTBEAT_S, options.scheduler.heartbeat_ns / 1e9))
         self._next_change_ns = 0
         self._bootstrap_wait_reason = ""
         super().__init__(
@@ -276,9 +281,10 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         node = self.runner.node
         leader = number_of(self.runner.node.leader)
         lags = {number_of(name): count for name, count in node.behind().items()}
-        addresses = self._group.addresses.items()
+        refusals = {number_of(name): _describe_refusal(loss) for name, loss in node.refused().items()}
         coordinators = [
-            SeenCoordinator(str(address), number == leader, lags.get(number)) for number, address in addresses
+            SeenCoordinator(str(address), number == leader, lags.get(number), refusals.get(number, ""))
+            for number, address in self._group.addresses.items()
         ]
         return SeenLog(node.term, node.commit, tuple(coordinators))
 
@@ -297,6 +303,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         if known.peer.role is Role.PEER:
             self.links.admit(known)
         elif self._backend is not None:
+            self._reachability.reset(known.peer.role)
             self._backend.pass_on(known)
         else:
             self.loop.watch(known.connection.fd, 0)
@@ -308,7 +315,24 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         leader = self.runner.node.leader
         # False if there is no leader, if this is the leader, or if the leader has just died.
         is_reachable = self.links.is_connected(leader)
-        self._pending.redirect(str(self._group.addresses[number_of(leader)]) if is_reachable else "")
+        address = str(self._group.addresses[number_of(leader)]) if is_reachable else ""
+        for role in self._pending.redirect(address):
+            if is_reachable:
+                self.links.send(leader, Redirected(role))
+
+    def _on_redirect_reported(self, role: Role) -> None:
+        """Steps down if the clients that the followers redirect do not arrive."""
+        server = self.server
+        if server is not None and self._reachability.is_cut_off(role, time.monotonic(), server.last_heard_s[role]):
+            self._reachability.reset(role)
+            self._note(f"stepping down, because {role.title}s reach other coordinators but not this one")
+            self.runner.step_down()
+
+    def _refuse_members(self) -> None:
+        """Tells the members that have lost acknowledged entries to stop, before they can vote in an election."""
+        for name, loss in self.runner.node.refused().items():
+            self.links.complain(number_of(name), f"refused: {_describe_refusal(loss)}")
+            self.links.send(name, RefuseMember(name, _describe_loss(loss)))
 
     def _on_peer_connected(self, name: str) -> None:
         self._files.soon(lambda: self._copies.on_peer_connected(name))
@@ -332,6 +356,12 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
                 self._files.soon(lambda: self._copies.handle_message(number_of(name), message))
             case Introduce():
                 self._bootstrap()
+            case Redirected(role=Role.WORKER | Role.DRIVER as role):
+                self._on_redirect_reported(role)
+            case RefuseMember() if message.name == self.links.me and not self._is_over:
+                self.fail(record_refusal(self._options.folder, self._group, message.problem))
+            case Redirected() | RefuseMember():
+                pass
             case _:
                 self.runner.receive(name, message)
 
@@ -355,6 +385,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
             return
         if self.server is not None and now_ns >= self._next_change_ns:
             self._next_change_ns = now_ns + int(CHANGE_S * 1e9)
+            self._refuse_members()
             self.runner.change(self.links.connected_members)
             self._files.soon(self._copies.resend_offers)
         if self._takeover is not None and self._transition_thread is None and self._takeover.is_over(self._applied):
@@ -377,6 +408,17 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         if (server := self.server) is not None:
             server.close()
         self.runner.close()
+
+
+def _describe_loss(loss: LostEntries) -> str:
+    return (
+        f"its log ends at entry {loss.last:,}, although it had acknowledged entry {loss.acknowledged:,}, so its state "
+        "was restored from a copy or cut short"
+    )
+
+
+def _describe_refusal(loss: LostEntries) -> str:
+    return f"{_describe_loss(loss)}: remove raft/ from its state directory, and start it with --join"
 
 
 def _start_daemon_thread(run: Callable[[], None], name: str) -> threading.Thread:

@@ -94,6 +94,10 @@ class RaftRunner:
         """Notifies the node that a peer has probably died."""
         self._execute_actions(self.node.suspect(name, time.monotonic_ns()))
 
+    def step_down(self) -> None:
+        """Lets another node become the leader."""
+        self._execute_actions(self.node.step_down(time.monotonic_ns()))
+
     def propose(self, data: Sequence[bytes]) -> int:
         """Appends entries, and returns the index of the last one, or 0 if this node is not the leader."""
         first, actions = self.node.propose(data, time.monotonic_ns())

@@ -63,10 +63,8 @@ class SmallPbft(SmallCluster):
         link = driver_link.link_to_group(self.addresses, self.tokens_of(DRIVER))
         return Cluster(link, dialler_context(), verify_tasks=verify_tasks)
 
-    def executor(self, folder, *, verify_tasks=0, attachments=None, **how):
-        place = JobFiles(
-            os.fsencode(folder), os.path.dirname(os.fsencode(folder)), durable=False, attachments=attachments
-        )
+    def executor(self, folder, *, verify_tasks=0, **how):
+        place = JobFiles(os.fsencode(folder), os.path.dirname(os.fsencode(folder)), durable=False)
         return ClusterExecutor(self.cluster(verify_tasks), place, RetryPolicy(), **how)
 
     def close(self):

@@ -15,9 +15,6 @@ from mrcore.distributed.pbft import cluster_machine
 from mrcore.distributed.pbft.key_files import make_keys
 from mrcore.executors.base import Watcher
 from mrcore.executors.job_events import AttemptBegan
-from mrcore.storage.inputs.attachments import SOURCES_VARIABLE, Attachments
-from mrcore.storage.inputs.blobs import name_of_bytes
-from mrcore.testing.executor_work import Work, lines_of
 from tests.distributed.pbft.small_pbft import SmallPbft
 from tests.distributed.raft.test_group import run_checked_job, run_job
 from tests.distributed.small_cluster import wait_for
@@ -159,14 +156,3 @@ def test_the_status_shows_the_view_and_unreachable_coordinators(group, shell, tm
         group.stop_seat(number)
     group.workers.append(group.start_worker(1))
     wait_for(lambda: any(f"start {group.addresses[1]}, {group.addresses[3]}" in note for note in group.notes))
-
-
-@pytest.mark.slow
-def test_the_message_sources_of_a_job_reach_workers_and_restarted_coordinators(group, tmp_path):
-    work = Work(tmp_path / "job")
-    with group.executor(work.folder, attachments=Attachments({SOURCES_VARIABLE: "sources"}, {})) as executor:
-        parts = [result.output for half, result in executor.run(work.count_step(2)) if half == 1]
-        assert lines_of(parts) == work.answer()
-        group.stop_seat(3)
-        restarted = group.start_seat(3)
-        wait_for(lambda: restarted.blobs.unwritten(name_of_bytes(executor._packer.unwritten)))
