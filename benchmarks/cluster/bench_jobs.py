@@ -17,9 +17,10 @@ import sys
 from functools import partial
 from pathlib import Path
 
-from local_cluster import LocalCluster, local_cluster
+from local_cluster import local_cluster
 
 from benchmarks.timing import MRCORE, Run, SameOutput, absolute, benchmark, in_turns, option_parser, positive, timed
+from tests.distributed.process_cluster import ProcessCluster
 
 CASES = ("words", "distinct", "tasks")
 WATCHED_DRIVER = (sys.executable, "-P", Path(__file__).resolve().with_name("watched_driver.py"), "ways")
@@ -31,7 +32,7 @@ def hiding(folder: Path) -> tuple[str, ...]:
     return ("unshare", "--mount", *as_root, "sh", "-ec", 'mount -n -t tmpfs hidden "$0"; exec "$@"', str(folder))
 
 
-def time_job(job: list[str], source: Path, cluster: LocalCluster, drivers: Path, rounds: int) -> dict[str, list[Run]]:
+def time_job(job: list[str], source: Path, cluster: ProcessCluster, drivers: Path, rounds: int) -> dict[str, list[Run]]:
     same_output = SameOutput()
     words = [*job, source, "--quiet", "-o", "out"]
 

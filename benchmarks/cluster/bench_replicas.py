@@ -2,8 +2,8 @@
 """Times a job with three coordinators that use Raft and with four that use PBFT, beside one coordinator.
 
 Each task keeps a processor busy for 50 ms. Two workers and all coordinators share this machine, and each run has a new
-cluster. After that job, the leader is killed during a second one: ``failover`` is the longest time from then on in
-which no task starts.
+cluster. After that job, the leader is frozen during a second one, and killed during a third. ``freeze`` and
+``failover`` are the longest time from then on in which no task starts.
 
 Run: benchmarks/cluster/bench_replicas.py --tasks 400
 """
@@ -11,15 +11,17 @@ Run: benchmarks/cluster/bench_replicas.py --tasks 400
 from __future__ import annotations
 
 import itertools
+import signal
 import subprocess
 import tempfile
 import time
 from functools import partial
 from pathlib import Path
 
-from local_cluster import REPLICAS, LocalCluster, local_cluster
+from local_cluster import local_cluster
 
 from benchmarks.timing import MRCORE, Run, benchmark, in_turns, option_parser, positive, timed
+from tests.distributed.process_cluster import REPLICAS, ProcessCluster
 
 JOB = """\
 import time
@@ -38,13 +40,14 @@ def job(paths):
 """
 TASK_BYTES = 1024
 FAILOVER_TASKS = 60
-TASKS_BEFORE_KILL = 20
+TASKS_BEFORE_FAULT = 20
+FAULTS = {"freeze": signal.SIGSTOP, "failover": signal.SIGKILL}
 
 
 class Job:
     """The files of a job with so many tasks."""
 
-    def __init__(self, folder: Path, tasks: int, cluster: LocalCluster) -> None:
+    def __init__(self, folder: Path, tasks: int, cluster: ProcessCluster) -> None:
         folder.mkdir()
         self._tasks = tasks
         self._starts = folder / "starts"
@@ -63,25 +66,29 @@ class Job:
 
 
 def time_job(log: str | None, tasks: int, scratch: Path) -> Run:
-    """Returns the time of the job, and with a log also that of a failover."""
+    """Returns the time of the job, and with a log also its pause after each fault."""
     with tempfile.TemporaryDirectory(dir=scratch) as name, local_cluster(scratch, log) as cluster:
         job = Job(Path(name, "timed"), tasks, cluster)
         run = {"seconds": timed(job.command, scratch, job.check)["seconds"]}
         if log is not None:
-            run["failover_s"] = _longest_pause_s(Path(name, "failover"), cluster)
+            for fault, number in FAULTS.items():
+                cluster.wait_until_healthy()
+                run[fault] = _longest_pause_s(Path(name, fault), cluster, number)
     return run
 
 
-def _longest_pause_s(folder: Path, cluster: LocalCluster) -> float:
+def _longest_pause_s(folder: Path, cluster: ProcessCluster, fault_signal: signal.Signals) -> float:
     job = Job(folder, FAILOVER_TASKS, cluster)
     with subprocess.Popen(job.command, cwd=folder, stdin=subprocess.DEVNULL) as driver:
-        while len(job.start_times_s()) < TASKS_BEFORE_KILL and driver.poll() is None:
+        while len(job.start_times_s()) < TASKS_BEFORE_FAULT and driver.poll() is None:
             time.sleep(0.01)
-        cluster.kill_leader()
-        killed_s = time.time()
+        leader = cluster.processes[cluster.leader()]
+        leader.send_signal(fault_signal)
+        fault_s = time.time()
+    leader.send_signal(signal.SIGCONT)
     if fault := job.check(folder):
         raise SystemExit(f"the job has not survived its leader: {fault}")
-    times_s = [killed_s, *[start_s for start_s in job.start_times_s() if start_s > killed_s]]
+    times_s = [fault_s, *[start_s for start_s in job.start_times_s() if start_s > fault_s]]
     return max(later_s - earlier_s for earlier_s, later_s in itertools.pairwise(times_s))
 
 
@@ -93,13 +100,17 @@ def main() -> None:
         logs = {"raft": "raft", "one coordinator": None, "pbft": "pbft"}
         programs = {name: partial(time_job, log, options.tasks, scratch) for name, log in logs.items()}
         runs = in_turns(programs, options.rounds)
-        failovers = [
-            {"raft_s": raft.pop("failover_s"), "pbft_s": pbft.pop("failover_s")}
-            for raft, pbft in zip(runs["raft"], runs["pbft"], strict=True)
-        ]
+        pauses = {
+            fault: [
+                {"raft_s": raft.pop(fault), "pbft_s": pbft.pop(fault)}
+                for raft, pbft in zip(runs["raft"], runs["pbft"], strict=True)
+            ]
+            for fault in FAULTS
+        }
         for log in REPLICAS:
             report.add(log, runs[log], "one coordinator", runs["one coordinator"])
-        report.add("failover", failovers)
+        for fault in FAULTS:
+            report.add(fault, pauses[fault])
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """The benchmarks of clusters, faults, the scheduler and the service, small. No time is looked at."""
 
 import importlib
+import json
 import subprocess
 import sys
 
@@ -65,3 +66,11 @@ def test_killed_jobs_have_the_output_of_an_undisturbed_one(tmp_path):
 )
 def test_a_measurement_reports_what_its_rows_show(tmp_path, name, words):
     rehearse(name, tmp_path, *words.split(), "--rounds", 1)
+
+
+@pytest.mark.slow
+def test_the_overhead_of_a_cluster_is_compared_with_another_release(tmp_path):
+    options = ["--before", sys.executable, "--tasks", "5", "--idle", "1", "--rounds", "1", "--json", tmp_path / "runs"]
+    subprocess.run([sys.executable, BENCHMARKS / "cluster/bench_overhead.py", *options], check=True)
+    idle, tasks = json.loads((tmp_path / "runs").read_text())
+    assert idle["ours"][0]["cpu_s"] > 0 and tasks["theirs"][0]["seconds"] > 0
