@@ -152,6 +152,7 @@ class StreamSink:
     refresh_seconds: float = 3600.0
     destination_id: str = ""
     commit_group: str = ""
+    ignores_order: bool = False  # (for the engine) no reader can observe the order of the rows, as in a table
 
     def setup(self, context: SinkContext) -> None:
         """Receives the columns and other context, once per run and before :meth:`open`. By default it does nothing."""

@@ -220,7 +220,7 @@ def _plan_of(
     if is_url(state):
         _check_sources(code, state)
         settings = _for_store(settings, state)
-    if any(getattr(end, "is_external", False) for end in ends):
+    if any(end.traits.is_external for end in ends):
         settings = _for_external_sinks(settings)
     resources = options_of(executor)
     if resources.cluster is not None:
@@ -421,8 +421,9 @@ def _describe_text_options(sink: Sink) -> str:
 
     It is part of the stream's recorded steps, so that a program with different options cannot resume the stream.
     """
-    text = getattr(sink.end, "text", None)
-    if text is None:
+    from mrcore.plan.nodes import Write
+
+    if not isinstance(sink.end, Write) or (text := sink.end.text) is None:
         return ""
     return " with " + ", ".join(filter(None, [text.formulas and "escaped formulas", text.compression]))
 
@@ -455,9 +456,11 @@ def _with_views(code: StreamCode, ends: Sequence[StreamEnd]) -> StreamCode:
 
 def _check_compacted(sinks: Sequence[Sink]) -> None:
     """Raises ``UsageError`` if none of the sinks with ``compact=`` writes files, or if one writes compressed text."""
+    from mrcore.plan.nodes import Write
+
     if sinks and all(sink.stream_end is not None for sink in sinks):
         raise UsageError("compact= only applies to file sinks such as write_csv(): remove it")
-    if any((text := getattr(sink.end, "text", None)) and text.compression for sink in sinks):
+    if any(isinstance(sink.end, Write) and sink.end.text and sink.end.text.compression for sink in sinks):
         raise UsageError(
             "cannot combine compact= with compression=: compressed files are not merged: remove one, or write Parquet"
         )

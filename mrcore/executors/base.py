@@ -15,7 +15,7 @@ from mrcore.executors.job_events import Watcher
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from mrcore.engine.parts import MemoryParts
     from mrcore.engine.spec import TaskResult, TaskSpec
@@ -96,7 +96,7 @@ class Executor(Protocol):
     """Runs steps for one job.
 
     An executor is a context manager. Exiting it stops everything that still runs for the job. The caller runs one step
-    at a time, and runs each to completion unless the job ends.
+    at a time, and runs each to completion unless the job ends. :func:`features_of` lists its optional attributes.
     """
 
     @property
@@ -142,6 +142,33 @@ class Executor(Protocol):
     def __enter__(self) -> Executor: ...
 
     def __exit__(self, *error: object) -> None: ...
+
+
+class Features(NamedTuple):
+    """The optional attributes of an executor; see :func:`features_of`."""
+
+    shares_folder: bool
+    allows_driver_tasks: bool
+    network_bytes: Mapping[str, int]
+
+
+def features_of(executor: Executor) -> Features:
+    """Returns the current values of an executor's optional attributes. None of them changes the result of a job.
+
+    They are not part of :class:`Executor`, because an executor that is written outside mrcore need not have them.
+
+    - ``shares_folder``: a task can read all partitions of a map task's output, so one reduce task may process several
+      small partitions. False by default.
+    - ``allows_driver_tasks``: the driver may concatenate task outputs into part files itself, if it would download
+      the parts anyway. False by default.
+    - ``network_bytes``: the bytes transferred so far, by the name under which the job's result reports them with its
+      resource usage. Empty by default.
+    """
+    return Features(
+        shares_folder=getattr(executor, "shares_folder", False),
+        allows_driver_tasks=getattr(executor, "allows_driver_tasks", False),
+        network_bytes=getattr(executor, "network_bytes", {}),
+    )
 
 
 def error_of(name: str, text: str, traceback: str, user_traceback: str = "") -> errors.MrcoreError:

@@ -29,6 +29,7 @@ from mrcore.errors import (
     code_of,
     shown,
 )
+from mrcore.executors.base import features_of
 from mrcore.executors.job_events import Planned
 from mrcore.formats.discovery.growing import IncompleteLineError, Snapshots
 from mrcore.formats.discovery.inputs import Found
@@ -275,7 +276,7 @@ def _run_job_once(
             ]
         _fill_caches(steps)  # before the scope ends, because that removes the files
         resource_usage = {"memory_peak": steps.counters.memory_peak, "tmp_peak": execution.disk.peak}
-        resource_usage |= getattr(steps.executor, "network_bytes", {})
+        resource_usage |= features_of(steps.executor).network_bytes
         resource_usage |= steps.counters.translation
         execution.done(
             steps.counters.counted(
@@ -303,9 +304,9 @@ def _run_job_once(
     return JobResults(results)
 
 
-def _share_refusals(sinks: Sequence[object], options: Options, skipped: Skipped) -> JobRefusals | None:
+def _share_refusals(sinks: Sequence[Sink | None], options: Options, skipped: Skipped) -> JobRefusals | None:
     """Gives all external sinks one shared limit on rejected rows and returns it, or None without such sinks."""
-    if not any(getattr(sink, "is_external", False) for sink in sinks):
+    if not any(sink is not None and sink.is_external for sink in sinks):
         return None
     from mrcore.runtime.sinks.external import ExternalSink, JobRefusals
 

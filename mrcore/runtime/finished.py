@@ -74,7 +74,7 @@ def find_finished(
                 "it is complete, but another output of the job is missing",
                 sinks.main.spelling.overwrite,
             )
-        if getattr(sink, "is_external", False):
+        if sink is not None and sink.is_external:
             raise OutputExistsError(
                 f"cannot resume: {shown(main.path)}: it is complete, but another sink of the job may or may not have "
                 "received its rows: check that sink's destination, and if the rows are missing, run the job with "

@@ -46,7 +46,7 @@ def without_pipes(
     with contextlib.ExitStack() as copies:
         scans = [source.read for stage in graph.stages for source in stage.sources if source.files_of is None]
         if any(_is_pipe(path) for read in scans if isinstance(read, Documents) for path in read.paths):
-            if any(getattr(sink, "may_resume", False) for sink in sinks):
+            if any(sink is not None and sink.may_resume for sink in sinks):
                 raise UsageError("corpus steps on a pipe cannot be resumed: save it as a file, or run without resuming")
             graph = copies.enter_context(_with_corpus_copies(graph, options, control))
         if any(map(_samples_text, graph.stages)):

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from mrcore import errors
 from mrcore.errors import MrcoreError
-from mrcore.executors.base import error_of
+from mrcore.executors.base import NOBODY, Features, error_of, features_of
 from mrcore.executors.inline import Inline
 from mrcore.executors.local.executor import JobFiles, LocalExecutor
 from mrcore.plan.options import RetryPolicy
@@ -39,6 +39,47 @@ class TestThreeWorkers(ExecutorContract):
     @pytest.fixture
     def make_executor(self):
         return functools.partial(local, 3)
+
+
+class MinimalExecutor:
+    """An executor with only the members of the protocol, as one that is written outside mrcore may be."""
+
+    workers = 0
+
+    def __init__(self, folder):
+        self._inline = Inline(folder)
+
+    def run(self, step, watcher=NOBODY):
+        return self._inline.run(step, watcher)
+
+    def fetch(self, outputs):
+        pass
+
+    def remove(self, outputs):
+        self._inline.remove(outputs)
+
+    def is_done(self, number):
+        return False
+
+    def grow(self, workers):
+        pass
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *error):
+        self._inline.__exit__(*error)
+
+
+class TestMinimalExecutor(ExecutorContract):
+    @pytest.fixture
+    def make_executor(self):
+        return MinimalExecutor
+
+
+def test_the_optional_attributes_of_an_executor_have_defaults():
+    assert features_of(MinimalExecutor(b"")) == Features(False, False, {})
+    assert features_of(Inline(b"")).shares_folder
 
 
 NAMES = [name for name in dir(errors) if name.endswith("Error")]

@@ -7,6 +7,7 @@ from mrcore.plan.nodes import Counting, Distinct, Group, Node, Postings, Scan, S
 from mrcore.plan.options import Options
 from mrcore.plan.physical.lower import graph_of
 from mrcore.runtime.driver import run_graph
+from mrcore.runtime.sinks.base import SinkDefaults
 from mrcore.storage.intermediate.workdir import WorkDir, temporary
 
 TYPE_CHECKING = False
@@ -51,7 +52,7 @@ def run_verb(
     return run_graph(graph_for(elements, ordered=sink.ordered, parts=parts), options, sink, control)
 
 
-class MemorySink:
+class MemorySink(SinkDefaults):
     """Keeps the parts' bytes, one object each, in order."""
 
     ordered = True

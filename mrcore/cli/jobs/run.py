@@ -349,7 +349,7 @@ def _job_of(
             f"'--errors' is for a MapReduce class, but {name} is a function: remove the option, and pass "
             f"errors={errors!r} to its reader"
         )
-    if isinstance(result, Sink) and getattr((end := resolved(result)).stream_end or end.place(), "is_external", False):
+    if isinstance(result, Sink) and _is_external(end := resolved(result)):
         return LoadedJob(end.end, name, TaskResources(), end, result)
     if isinstance(result, MapReduce):
         if names_server(*map(os.fsdecode, inputs)):
@@ -362,6 +362,13 @@ def _job_of(
     if isinstance(result, Dataset):
         return LoadedJob(result.plan, name, TaskResources(), made=result)
     raise UsageError(f"{name} returned {type(result).__name__}, not a dataset: return a dataset that has not been run")
+
+
+def _is_external(sink: Sink) -> bool:
+    """Returns whether another system, such as a database, commits the rows of a sink."""
+    if sink.stream_end is not None:
+        return sink.stream_end.traits.is_external
+    return (place := sink.place()) is not None and place.is_external
 
 
 def make_job(

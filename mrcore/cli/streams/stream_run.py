@@ -110,6 +110,7 @@ def _end_of(result: object, name: str, arguments: argparse.Namespace) -> Sink:
     """Returns the sink for a stream function's result: the result itself, or one that writes the dataset to ``-o``."""
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.sink import Sink
+    from mrcore.plan.nodes import Write
     from mrcore.plan.properties import columns_of
 
     if isinstance(result, Sink):
@@ -121,9 +122,8 @@ def _end_of(result: object, name: str, arguments: argparse.Namespace) -> Sink:
                 "the sink"
             )
             raise UsageError(f"{name} returns a sink with its own output options: {remedy}")
-        if arguments.format is not None and arguments.format != getattr(result.end, "format", "").replace(
-            "tabs", "tsv"
-        ):
+        sink_format = result.end.format.replace("tabs", "tsv") if isinstance(result.end, Write) else ""
+        if arguments.format not in (None, sink_format):
             write_note(f"mrcore: note: --format has no effect, because {name} returns a sink with its own format")
     elif not isinstance(result, Dataset):
         problem = f"{name} returned {type(result).__name__}, which cannot run as a stream"

@@ -13,6 +13,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
+    from mrcore.engine.parts import MemoryParts
     from mrcore.engine.spec import TaskResult
     from mrcore.runtime.sinks.spelling import Spelling
     from mrcore.runtime.skipped import Skipped
@@ -35,6 +36,10 @@ class Sink(Protocol):
     is_resumable: bool  # a later run can resume from this run's work directory
     is_final: bool  # the output that its commit replaces cannot be restored, so it is committed last
     resumed: bool  # the job resumes in an earlier run's work directory; valid after open()
+    may_resume: bool  # the user asked to resume an interrupted job
+    is_external: bool  # another system commits the rows, and may reject some
+    compression: str  # applies only if the result is a number; otherwise the plan specifies the compression
+    memory_parts: MemoryParts | None  # where tasks in this process may leave record batches instead of files
 
     @property
     def path(self) -> bytes | None:
@@ -98,7 +103,6 @@ class Sink(Protocol):
 class ResumableSink(Sink, Protocol):
     """A sink whose job can be resumed: a directory, or a prefix in an object store."""
 
-    may_resume: bool  # the user asked to resume an interrupted job
     discards_work: bool  # set before open(): the job starts over although may_resume is set
     has_discarded_failed_work: bool  # valid after open()
     upload: str  # the URL prefix to which tasks upload their parts; empty if they write local files
@@ -142,7 +146,16 @@ class ResumableSink(Sink, Protocol):
         ...
 
 
-class NonResumableSink:
+class SinkDefaults:
+    """Base of all sinks, with the values of the attributes of :class:`Sink` that only a few of them set."""
+
+    may_resume = False
+    is_external = False
+    compression = ""
+    memory_parts: MemoryParts | None = None
+
+
+class NonResumableSink(SinkDefaults):
     """Base of the sinks whose jobs cannot be resumed."""
 
     resumed = False

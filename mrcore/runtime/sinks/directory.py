@@ -26,6 +26,7 @@ from mrcore.formats.discovery.inputs import (
     OUTPUT_STREAM,
     OUTPUT_WORK,
 )
+from mrcore.runtime.sinks.base import SinkDefaults
 from mrcore.runtime.sinks.part_names import with_names
 from mrcore.runtime.sinks.publication import Publication
 from mrcore.runtime.sinks.separation import regular_file, regular_files
@@ -62,7 +63,7 @@ _WRITABLE_BY_OTHERS = stat.S_IWGRP | stat.S_IWOTH
 METADATA_FILE_NAMES = (OUTPUT_MARKER, OUTPUT_IDENTITY, OUTPUT_SKIPPED, OUTPUT_RECEIPT)
 
 
-class DirectorySink:
+class DirectorySink(SinkDefaults):
     """A sink that writes ``part-00000…``, ``_manifest.json``, ``_identity`` and finally ``_SUCCESS``.
 
     Args:

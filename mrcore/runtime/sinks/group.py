@@ -135,7 +135,7 @@ class SinkGroup:
         if len(self.sinks) > 1:
             for dataset in self._datasets:
                 dataset.prepare()
-        has_external = any(getattr(sink, "is_external", False) for sink in self.sinks)
+        has_external = any(sink is not None and sink.is_external for sink in self.sinks)
         last = self.main if self.is_resumable and not self._datasets and not has_external else None
         # Commit the sinks that can be rolled back first. Within each of the two groups, the main sink comes last.
         ranks = [(sink is not None and (sink.is_final or sink is last), sink is self.main) for sink in self.sinks]

@@ -15,9 +15,9 @@ if TYPE_CHECKING:
 def with_needs_of(sinks: Sequence[Sink | None], options: Options) -> Options:
     """Returns a job's options, with what its sinks and a trace collector require."""
     reason = options.needs_workers
-    if any(getattr(sink, "may_resume", False) for sink in sinks):
+    if any(sink is not None and sink.may_resume for sink in sinks):
         reason = "the job is resumed"
-    elif any(getattr(sink, "compression", "") for sink in sinks):
+    elif any(sink is not None and sink.compression for sink in sinks):
         reason = "the result is compressed"
     elif is_collector_configured():
         reason = "the job is traced"

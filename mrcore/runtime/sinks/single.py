@@ -54,7 +54,6 @@ class FileSink(NonResumableSink):
 
     ordered = True
     durable = True
-    compression = ""  # applies only if the result is a number; otherwise the plan specifies the compression
     _mode = 0o666  # the mode of the temporary file, before the umask
 
     def __init__(self, path: bytes, *, overwrite: bool = False, spelling: Spelling = COMMAND) -> None:
@@ -261,7 +260,6 @@ class DescriptorSink(NonResumableSink):
 
     spelling = COMMAND
     is_raw = False
-    compression = ""
 
     def __init__(self, fd: int, name: bytes = b"standard output") -> None:
         self.fd = fd

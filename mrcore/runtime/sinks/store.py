@@ -30,6 +30,7 @@ from mrcore.engine.spec import TaskResult
 from mrcore.engine.store_tasks import upload_part
 from mrcore.errors import MrcoreError, OutputExistsError, StoreUnavailableError, reason, shown
 from mrcore.formats.discovery.inputs import OUTPUT_SIGNS
+from mrcore.runtime.sinks.base import SinkDefaults
 from mrcore.runtime.sinks.directory import METADATA_FILE_NAMES, build_metadata_files, check_flags
 from mrcore.runtime.sinks.part_names import with_names
 from mrcore.runtime.sinks.store_commit import (
@@ -79,7 +80,7 @@ _FAILED = "failed.tmp"
 _JOB_ID_BYTES_MAX = 1024
 
 
-class StoreSink:
+class StoreSink(SinkDefaults):
     """A sink for an object store prefix, with the same files and rules as an output directory.
 
     Attributes:

@@ -38,6 +38,7 @@ from mrcore.engine.operators.pairs import KeyOrder
 from mrcore.engine.spec import NO_KEYS, KeyRange, PartWrite, RunSource, ShuffleWrite
 from mrcore.errors import CorruptionError, shown
 from mrcore.executors.base import Merge
+from mrcore.plan.options import ClusterPlace
 from mrcore.plan.physical.partitions import has_visible_parts
 from mrcore.plan.physical.scans import Earlier, Files, Shuffled, Stored
 from mrcore.runtime.stages import appended_parts
@@ -304,7 +305,7 @@ class _RangeReduceStep:
             return None if undivided is None else self._specs(undivided, (*self._choose(()), *idle)[: self._tasks])
 
         cluster = self._steps.options.cluster
-        if self._chosen is None and not getattr(cluster, "detaches", False):
+        if self._chosen is None and not (isinstance(cluster, ClusterPlace) and cluster.detaches):
             return Merge(merge.name, self._tasks, specs)
         self._choose(())  # a detaching driver submits the reduce tasks before any samples exist, so it divides nothing
         return Merge(merge.name, self._tasks, specs, merge.is_known, guess)

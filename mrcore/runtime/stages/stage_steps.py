@@ -11,7 +11,7 @@ from mrcore.base.tuples import NamedTuple
 from mrcore.engine.parts import open_part
 from mrcore.engine.spec import CopyText, EncodeRows, PartWrite, RowSource
 from mrcore.errors import BadRecordError, with_code
-from mrcore.executors.base import with_last_specs
+from mrcore.executors.base import features_of, with_last_specs
 from mrcore.formats.row_form import ColumnFiles
 from mrcore.runtime.counters import Counters
 from mrcore.runtime.stages.delivery import Delivery
@@ -245,7 +245,7 @@ class StageSteps:
     def _with_memory_parts(self, stage: int, step: Step) -> Step:
         """Returns the step, allowing its tasks to pass record batches in memory if the sink is an in-memory table."""
         sink = self.deliveries[stage].sink if stage in self.deliveries else None
-        return step._replace(memory_parts=getattr(sink, "memory_parts", None))
+        return step._replace(memory_parts=None if sink is None else sink.memory_parts)
 
     def _execute(self, step: Step, upload: str) -> Iterator[tuple[int, TaskResult]]:
         """Runs a step on the executor, and records its uploads if the job has a journal in an object store.
@@ -266,7 +266,7 @@ class StageSteps:
         going to a worker for concatenation.
         """
         delivery = self.deliveries.get(stage)
-        if not isinstance(target, PartWrite) or not getattr(self.executor, "allows_driver_tasks", False):
+        if not isinstance(target, PartWrite) or not features_of(self.executor).allows_driver_tasks:
             return False
         if (
             delivery is None

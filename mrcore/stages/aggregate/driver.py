@@ -20,7 +20,7 @@ from mrcore.engine.spec import (
     ShuffleWrite,
     TaskSpec,
 )
-from mrcore.executors.base import Merge, Step
+from mrcore.executors.base import Merge, Step, features_of
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.partitions import decides_parts, shuffle_of
 from mrcore.plan.physical.scans import MaterializedRows, Rows, Shuffled
@@ -168,7 +168,7 @@ class AggregateTasks(StageTasks):
         The number of partitions itself must not change, because it determines the order of ties in a later sort.
         """
         graph = self.graph
-        if not getattr(self.steps.executor, "shares_folder", False) or self.stage.exchange != Exchange():
+        if not features_of(self.steps.executor).shares_folder or self.stage.exchange != Exchange():
             return False
         is_intermediate = (
             self.stage.materialized_columns is not None and not self.stage.cell and self.index not in graph.ends

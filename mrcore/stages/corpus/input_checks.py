@@ -12,6 +12,7 @@ from mrcore.base import config
 from mrcore.corpus.steps import Classify, Dedup, Mix, Score, Write
 from mrcore.errors import BudgetError, DiskFullError, InputError, UsageError, shown
 from mrcore.formats.row_form import Columnar
+from mrcore.plan.options import ClusterPlace
 from mrcore.plan.physical.describe import describe_inputs
 from mrcore.runtime.skipped import AllSkipped, skipped_of
 from mrcore.stages.corpus.shuffle_estimate import tmp_bytes
@@ -34,7 +35,7 @@ def check_before_start(passes: Passes) -> None:
     options = passes.steps.options
     if not splits.inputs and splits.places is None:
         raise InputError(f"no input files: {show_paths(passes, 0)}: name the files of the corpus")
-    if getattr(options.cluster, "verify_tasks", 0):
+    if isinstance(options.cluster, ClusterPlace) and options.cluster.verify_tasks:
         raise UsageError("the tasks of corpus jobs cannot be verified: remove --verify-tasks")
     if passes.steps.execution.is_resumed or options.cluster is not None or splits.places is not None:
         return

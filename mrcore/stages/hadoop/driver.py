@@ -23,7 +23,7 @@ class StreamingTasks(StageTasks):
         assert isinstance(self.stage.reducer, StreamingStage) and self.delivery is not None
         self._job = self.stage.reducer.job
         self._spans = [span for (span,) in self.steps.sizing.splits[index, 0].tasks]
-        output = url_of(getattr(self.delivery.sink, "path", b""))
+        output = url_of((self.delivery.sink and self.delivery.sink.path) or b"")
         self._task = StreamingTask(msgspec.msgpack.encode(self._job), 0, len(self._spans), output)
 
     @property

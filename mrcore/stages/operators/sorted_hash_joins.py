@@ -198,7 +198,8 @@ class SortedJoinStrategy(JoinStrategy):
         stage = writer or self._tasks
         # Build a data frame in this process, because a worker would have to send it through a file. This process can
         # use the memory of an idle worker, unless that worker may still hold the buffers of an earlier task.
-        is_frame = stage.delivery is not None and getattr(stage.delivery.sink, "memory_parts", None) is not None
+        sink = None if stage.delivery is None else stage.delivery.sink
+        is_frame = sink is not None and sink.memory_parts is not None
         is_limited = steps.counters.memory_peak > plan.bytes_max // 2 or steps.options.retries.timeout_s
         if is_frame and len(specs) == 1 and _is_columnar(probe) and not is_limited:
             results = steps.run_here(stage.index, step, None)

@@ -71,4 +71,4 @@ def _sees_order(end: StreamEnd, *, skips_rows: bool) -> bool:
 
     If refused rows are skipped, order matters even for an append: a unique index refuses the later of two duplicates.
     """
-    return getattr(end, "is_ordered", False) or (skips_rows and getattr(end, "is_external", False))
+    return end.traits.is_ordered or (skips_rows and end.traits.is_external)

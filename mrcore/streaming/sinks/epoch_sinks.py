@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.program import Output as Files
     from mrcore.streaming.program import Program
     from mrcore.streaming.runner.state_folder import StateFolder
+    from mrcore.streaming.sinks.end_traits import EndTraits
     from mrcore.streaming.sinks.refused_rows import StreamRefusals
 
 
@@ -45,6 +46,9 @@ class EpochSink(Protocol):
     """The directory for epochs that are not published yet. It is empty when the sink is opened."""
     is_finished: bool | None
     """Whether :meth:`finish` was called, perhaps in an earlier run; None if the sink does not record that."""
+
+    def prepare(self, outputs: Sequence[Output]) -> None:
+        """May start to work on the next epoch's files, while another thread still publishes the previous epoch."""
 
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
         """Publishes the rows of an epoch, unless readers already have them.
@@ -136,6 +140,7 @@ class StreamEnd(Protocol):
     Attributes:
         name: its kind and location, as text. A restarted stream must have the same sinks.
         paths: the paths that it writes, for display.
+        traits: how the stream must treat it.
     """
 
     @property
@@ -143,6 +148,9 @@ class StreamEnd(Protocol):
 
     @property
     def paths(self) -> tuple[str, ...]: ...
+
+    @property
+    def traits(self) -> EndTraits: ...
 
     def open(self, place: EpochSinkContext) -> EpochSink:
         """Opens the sink and returns it."""
@@ -175,12 +183,13 @@ class EpochSinks:
     ) -> None:
         self._sinks = list[EpochSink]()
         self._names = [end.name for end in ends]
-        self._groups = list[str]()  # the commit group of each sink
+        traits = [end.traits for end in ends]
+        self._groups = [sink.commit_group for sink in traits]
         self._check_held = state.check_recent
         self._outages = outages
-        # Files and views are too quick to gain from a thread, and ForEachEpoch promises that the stream pauses.
-        is_external = {end.is_external for end in ends if hasattr(end, "is_external")}
-        self._thread = PublishingThread(self._outages) if is_external == {True} else None
+        # Files and views are too quick to gain from a thread.
+        has_thread = any(sink.is_external for sink in traits) and not any(sink.pauses_stream for sink in traits)
+        self._thread = PublishingThread(self._outages) if has_thread else None
         epochs = [record for record in state.records if isinstance(record, Epoch)]
         checkpoint_files = state.snapshot.kept
         checkpoint_epoch = state.snapshot.epoch
@@ -225,7 +234,6 @@ class EpochSinks:
 
     def _open(self, end: StreamEnd, place: EpochSinkContext) -> None:
         self._sinks.append(self._outages.watched(end.name, "open", lambda: end.open(place)))
-        self._groups.append(end.sink.commit_group if hasattr(end, "sink") else "")
 
     def _call(self, call: Callable[[], None]) -> None:
         """Runs a function on the publishing thread, if there is one, and waits for it."""
@@ -280,7 +288,7 @@ class EpochSinks:
     def prepare(self, outputs: Sequence[Output]) -> None:
         """Starts to merge the next epoch's files while the previous epoch is still being published."""
         for number, sink in enumerate(self._sinks):
-            if hasattr(sink, "prepare") and (sink_outputs := [output for output in outputs if output.end == number]):
+            if sink_outputs := [output for output in outputs if output.end == number]:
                 sink.prepare(sink_outputs)
 
     def abandon(self, grace_s: float) -> None:

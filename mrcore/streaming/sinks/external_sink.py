@@ -33,6 +33,7 @@ from mrcore.connectors.sink_connection import SinkConnection
 from mrcore.connectors.sinks import SinkContext, SinkCursor
 from mrcore.errors import CorruptionError, Unavailable, UsageError, shown
 from mrcore.storage.filesystem.small_files import read_own_file, replace_file
+from mrcore.streaming.sinks.end_traits import EndTraits
 from mrcore.streaming.sinks.noted_epoch import AtLeastOnceSink
 from mrcore.streaming.sinks.part_merge import merge_lazily
 from mrcore.streaming.sinks.unfinished_epoch import UnfinishedEpoch
@@ -67,7 +68,7 @@ class ExternalEnd(NamedTuple):
     Attributes:
         is_updating: see :class:`mrcore.SinkContext`.
         columns: the columns of the rows, for staged JSON lines, which have no schema.
-        is_external: whether the stream syncs every epoch, and uses longer epochs.
+        is_external: false for the function of a ``ForEachEpoch``, which promises that the stream pauses.
     """
 
     sink: StreamSink
@@ -84,9 +85,13 @@ class ExternalEnd(NamedTuple):
         return ()
 
     @property
-    def is_ordered(self) -> bool:
-        """Whether the order of rows is observable in the sink. In an append to a table, it is not."""
-        return not getattr(self.sink, "ignores_order", False)
+    def traits(self) -> EndTraits:
+        return EndTraits(
+            is_ordered=not self.sink.ignores_order,
+            is_external=self.is_external,
+            pauses_stream=not self.is_external,
+            commit_group=self.sink.commit_group,
+        )
 
     def open(self, place: EpochSinkContext) -> ExternalSink:
         return ExternalSink(self, place)

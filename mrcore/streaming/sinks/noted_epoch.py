@@ -52,6 +52,9 @@ class AtLeastOnceSink:
             raise CorruptionError(f"invalid epoch number: {shown(self._path)}: set it to the last epoch you received")
         self._last_delivered = int(text)
 
+    def prepare(self, outputs: Sequence[Output]) -> None:
+        """Does nothing, because no work can be done ahead."""
+
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
         """Delivers an epoch unless it was already delivered, and removes its staged files."""
         if self._is_due(epoch):

@@ -34,6 +34,7 @@ from mrcore.storage.filesystem.removal import list_names, remove_empty, remove_t
 from mrcore.storage.filesystem.small_files import read_own_file, replace_file
 from mrcore.storage.inputs.remote_files import dataset_of
 from mrcore.storage.outputs.partfile import file_check, write_back
+from mrcore.streaming.sinks.end_traits import EndTraits
 from mrcore.streaming.sinks.merged_epochs import EpochMerger, check_retract, recover_merge
 
 TYPE_CHECKING = False
@@ -60,6 +61,10 @@ class FolderEnd(NamedTuple):
     @property
     def paths(self) -> tuple[str, ...]:
         return (self.name,)
+
+    @property
+    def traits(self) -> EndTraits:
+        return EndTraits()
 
     def open(self, place: EpochSinkContext) -> OutputFolder:
         merger = functools.partial(
@@ -128,6 +133,9 @@ class OutputFolder:
             self._merger = None if merger is None or self.is_finished else merger()
             undo.pop_all()
         self._unsynced = collections.deque[bytes]()
+
+    def prepare(self, outputs: Sequence[Output]) -> None:
+        """Does nothing, because no work can be done ahead."""
 
     def publish(self, epoch: int, outputs: Iterable[Output], watermark: int) -> None:
         """Renames an epoch's staged directory into the output, unless an intact copy is already there."""

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from mrcore.runtime.sinks.single import print_file
 from mrcore.storage.filesystem.files import write_error
+from mrcore.streaming.sinks.end_traits import EndTraits
 from mrcore.streaming.sinks.noted_epoch import AtLeastOnceSink
 
 TYPE_CHECKING = False
@@ -25,6 +26,10 @@ class PrintedEnd(NamedTuple):
     name: str = "standard output"
     paths: tuple[str, ...] = ()
     is_raw: bool = False  # whether control codes reach a terminal unescaped
+
+    @property
+    def traits(self) -> EndTraits:
+        return EndTraits()
 
     def open(self, place: EpochSinkContext) -> AtLeastOnceSink:
         sink: AtLeastOnceSink = AtLeastOnceSink(place, lambda epoch, outputs: self._print(sink.paths_of(outputs)))

@@ -11,6 +11,7 @@ import os
 from typing import NamedTuple
 
 from mrcore.streaming.program import ADDED
+from mrcore.streaming.sinks.end_traits import EndTraits
 from mrcore.streaming.sinks.part_merge import merge_parts
 from mrcore.streaming.sinks.staged_folder import make_staged, remove_epoch
 
@@ -47,12 +48,12 @@ class ServedEnd(NamedTuple):
         return (os.fsdecode(self.at),) if self.at else ()
 
     @property
-    def is_ordered(self) -> bool:
-        """Whether row order matters: several workers may produce rows of one key, and the last row wins."""
+    def traits(self) -> EndTraits:
+        """Row order matters if several workers may produce rows of one key, because the last row wins."""
         from mrcore.streaming.planner.view_forms import has_groups, key_of
 
         key = set(self.rows.key)
-        return bool(key) and not (has_groups(self.plan) and key.issuperset(key_of(self.plan)))
+        return EndTraits(is_ordered=bool(key) and not (has_groups(self.plan) and key.issuperset(key_of(self.plan))))
 
     def open(self, place: EpochSinkContext) -> ServedSink:
         return ServedSink(self, place)
@@ -90,6 +91,9 @@ class ServedSink:
         After a restart, a view is rebuilt from the checkpoint like all other state.
         """
         return outputs if epoch > self._published else None
+
+    def prepare(self, outputs: Sequence[Output]) -> None:
+        """Does nothing, because no work can be done ahead."""
 
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
         self._published = epoch
