@@ -9,6 +9,7 @@ from xxhash import xxh3_128_digest
 
 from mrcore.engine.expr.expressions import Call, Col, Lit
 from mrcore.engine.operators.user_functions import UserObject
+from mrcore.formats.discovery.paths import Paths, messages_of
 from mrcore.formats.row_form import Column
 
 _PLAIN = frozenset([type(None), bool, int, float, str, bytes])
@@ -70,13 +71,13 @@ def _digest_of_field(value: Any) -> bytes:
             return xxh3_128_digest(b"encoded " + kind.__name__.encode() + _encode(value))
         except UnicodeEncodeError, OverflowError:
             pass
-    if isinstance(value, tuple):
-        # A tuple of paths may carry a filter, messages or a decoding.
-        partition_filter = getattr(value, "partition_filter", None)
-        if (messages := getattr(value, "messages", None)) is not None:
+    if isinstance(value, Paths):
+        if (messages := messages_of(value)) is not None:
             return digest_of([*value, messages])
-        items = digest_of(value) if partition_filter is None else digest_of([*value, partition_filter])
-        return xxh3_128_digest((kind.__name__ + getattr(value, "decoding", "")).encode() + items)
+        items = digest_of(value if value.partition_filter is None else [*value, value.partition_filter])
+        return xxh3_128_digest((kind.__name__ + value.decoding).encode() + items)
+    if isinstance(value, tuple):
+        return xxh3_128_digest(kind.__name__.encode() + digest_of(value))
     if kind is UserObject:
         return _digest_of_field(value.value)
     if isinstance(value, msgspec.Struct):

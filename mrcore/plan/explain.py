@@ -120,7 +120,7 @@ def show_node(node: Node, max_chars: int = EXPRESSION_MAX) -> str:
         return f"{_show_io('read', file_format(node.form).name, show_paths(node.paths))}.field({node.column.name!r})"
     if isinstance(node, nodes.DelimitedScan):
         return f"read_text({show_paths(node.paths)}, delimiter={node.delimiter!r})"
-    if isinstance(node, nodes.Scan) and (decoding := getattr(node.paths, "decoding", "")):
+    if isinstance(node, nodes.Scan) and (decoding := options_of(node.paths).decoding):
         encoding, _, errors = decoding.partition(":")
         return f"read_text({show_paths(node.paths)}, encoding={encoding!r}, errors={errors!r})"
     if isinstance(node, nodes.Scan):

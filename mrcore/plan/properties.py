@@ -9,7 +9,7 @@ import codecs
 
 from mrcore.engine.expr import expressions
 from mrcore.engine.operators.row_spec import columns_used
-from mrcore.formats.discovery.paths import Operands
+from mrcore.formats.discovery.paths import Operands, options_of
 from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import WIDE_TYPES, Column, JsonLines, is_native_type
 from mrcore.plan import nodes
@@ -214,9 +214,9 @@ def is_native(node: Node) -> bool:
         wide_names := {column.name for column in node.columns if column.type in WIDE_TYPES}
     ):
         return wide_names.isdisjoint(columns_used(node.by, node.aggregates))
-    if isinstance(node, nodes.SortLines) and getattr(getattr(source, "paths", ()), "decoding", None):
+    if isinstance(node, nodes.SortLines) and isinstance(source, nodes.Scan) and options_of(source.paths).decoding:
         # The native sort reads raw bytes, so it applies only to the CLI command, which transcodes whole files first.
-        return isinstance(source, nodes.Scan) and isinstance(source.paths, Operands)
+        return isinstance(source.paths, Operands)
     if isinstance(node, nodes.Write) and isinstance(source, nodes.Distinct):
         return _writes_distinct_keys(node, source)
     if not isinstance(source, _NATIVE_INPUTS.get(type(node), ())):

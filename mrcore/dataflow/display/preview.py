@@ -21,6 +21,7 @@ from mrcore.engine.spec import RowSource, Span
 from mrcore.errors import MrcoreError, shown
 from mrcore.formats.codecs.decompression import open_head, without_guess
 from mrcore.formats.discovery.inputs import find_inputs
+from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.row_form import Columnar, file_format
 from mrcore.formats.text.encodings import decoded_lines
 from mrcore.plan.explain import show_chain
@@ -295,8 +296,8 @@ def _elements(node: Table | Scan, source: Input) -> Generator[Any]:
         if isinstance(node, Table):
             yield from _rows(node, span)
             return
+        decoding = options_of(node.paths).decoding
         for line in read_at(text.fd, PREVIEW_BYTES, 0).split(b"\n")[:-1]:
-            decoding = getattr(node.paths, "decoding", "")
             utf8 = decoded_lines(line, decoding) if decoding else line
             yield utf8.decode(node.encoding) if node.encoding else utf8
 

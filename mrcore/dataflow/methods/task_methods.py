@@ -9,6 +9,7 @@ from mrcore.dataflow.arguments import require_function, warn
 from mrcore.dataflow.diagnostics.lost_results import warn_of_lost_result
 from mrcore.engine.operators.user_functions import MAP_PARTITIONS
 from mrcore.errors import UsageError
+from mrcore.formats.discovery.paths import options_of
 from mrcore.plan import nodes
 from mrcore.plan.properties import element_type
 
@@ -65,7 +66,7 @@ def _decoded(records: Node, job: MapReduce) -> Node:
     from mrcore.dataflow.mapreduce import decoded_scan, errors_of
     from mrcore.formats.text.encodings import check_encoding
 
-    if type(records) is nodes.Scan and not getattr(records.paths, "decoding", ""):
+    if type(records) is nodes.Scan and not options_of(records.paths).decoding:
         return decoded_scan(job, records, None, f"pass encoding={job.encoding!r} and errors='replace' to read_text()")
     import operator
 

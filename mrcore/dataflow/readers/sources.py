@@ -623,7 +623,7 @@ def _table_paths(paths: Any, *, all_files: bool, hive_partitioning: bool | None,
 def _copy_open_file(source: Any, reader: Reader, *, follow: bool) -> Paths | None:
     """Copies an open file to a temporary file and returns its path. Returns None if ``source`` is ordinary paths."""
     # Already copied by a reader that called this one.
-    if isinstance(source, Paths) and (hasattr(source, "folder") or source.copies):
+    if isinstance(source, Paths) and (source.folder is not None or source.copies):
         return source
     if not hasattr(source, "read") or isinstance(source, os.PathLike):
         return None

@@ -58,13 +58,14 @@ def start_for_objects(paths: Sequence[str | bytes], readers: tuple[str, ...] = (
 
 def start_for_plan(plan: Node, options: Options) -> None:
     """Starts workers ahead of a program's first job, if the job reads large files or an object store."""
+    from mrcore.formats.discovery.paths import messages_of
     from mrcore.formats.row_form import Columnar
     from mrcore.plan.nodes import Apply, Batches, Group, RowBatches, Scan, SortBy, Table, walk
 
     if "mrcore.executors.local.pool" in sys.modules or options.cluster is not None or options.attachments is not None:
         return
     nodes = walk(plan)
-    if any(isinstance(node, Scan | Table) and hasattr(node.paths, "messages") for node in nodes):
+    if any(isinstance(node, Scan | Table) and messages_of(node.paths) is not None for node in nodes):
         return  # these workers need an environment variable that describes the message sources
     codes = [node.code for node in nodes if isinstance(node, Apply | Batches | RowBatches)]
     codes += [node.key for node in nodes if isinstance(node, SortBy) and node.key is not None]

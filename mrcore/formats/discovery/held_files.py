@@ -30,8 +30,6 @@ class HeldPaths(AllFiles):
     """The path of a temporary copy of in-memory input. The file is removed together with this object."""
 
     hive_partitioning = False
-    is_frame = False  # this process has written it as uncompressed Arrow, in small record batches
-    folder: OwnedFolder
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickles the contents, because the process that loads them may be on another machine, or run later."""

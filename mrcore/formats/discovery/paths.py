@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
     from mrcore.formats.discovery.inputs import Input
     from mrcore.formats.discovery.object_listing import ObjectListing
+    from mrcore.storage.intermediate.owned_folder import OwnedFolder
 
 Reader = Literal["text", "table", "copy"]
 """How the files are used. ``copy`` skips the same files as ``text``, but accepts any content."""
@@ -80,6 +81,8 @@ class Paths(tuple[str | bytes, ...]):
         unites_columns: the table has the columns of all files, which may differ.
         only_column: the name of the only column that the job reads, as text. Inference may omit the others.
         copies: the temporary copies of pipes, which must live as long as these paths.
+        folder: the directory of a temporary copy of in-memory input, which must live as long as these paths.
+        is_frame: this process has written that copy as uncompressed Arrow, in small record batches.
         decoding: how text is transcoded to UTF-8 before it is split into keys; see
             :func:`mrcore.formats.text.encodings.decoding_of`.
         decoding_remedy: how the user can have invalid bytes replaced, if not with an argument of ``read_text()``.
@@ -105,6 +108,8 @@ class Paths(tuple[str | bytes, ...]):
     unites_columns = False
     only_column = ""
     copies: tuple[Paths, ...] = ()
+    folder: OwnedFolder | None = None
+    is_frame = False
     decoding = ""
     decoding_remedy = ""
     origin = ""

@@ -13,6 +13,7 @@ import re
 
 from mrcore.base.config import MIB, show_size
 from mrcore.errors import BudgetError, MrcoreError, shown
+from mrcore.formats.discovery.paths import Paths
 from mrcore.storage.filesystem.files import reading, write_fully, writing
 from mrcore.storage.inputs import standard_input
 from mrcore.storage.inputs.mapped import STDIN, open_input
@@ -84,7 +85,8 @@ class Spool:
             if self._copies[name] not in new_paths:
                 new_paths.append(self._copies[name])
         result = type(paths)(new_paths)
-        getattr(result, "__dict__", {}).update(getattr(paths, "__dict__", {}))
+        if isinstance(paths, Paths):
+            vars(result).update(vars(paths))
         return result
 
     def _copy(self, path: bytes) -> io.FileIO:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 
 from mrcore.base.urls import without_secrets
+from mrcore.formats.discovery.paths import options_of
 from mrcore.plan.physical.outputs import Number, Top
 from mrcore.plan.physical.scans import Rows, Text
 
@@ -31,7 +32,7 @@ def describe(graph: StageGraph) -> dict[str, object]:
 def describe_inputs(reads: Iterable[object]) -> list[str]:
     """Returns the first input paths, without URL credentials. A data frame is shown as the call that imported it."""
     paths = [
-        getattr(read.paths, "origin", "") or path
+        options_of(read.paths).origin or path
         for read in reads
         if isinstance(read, Text | Rows)
         for path in read.paths[:PATHS_MAX]

@@ -35,6 +35,7 @@ from mrcore.engine.operators.row_spec import (
 )
 from mrcore.engine.operators.user_functions import MAP_PARTITIONS, PythonFunction, wrap
 from mrcore.errors import UsageError
+from mrcore.formats.discovery.paths import Operands, options_of
 from mrcore.formats.registry import COLUMNAR
 from mrcore.formats.row_form import CARRIED_KEYS, ROW_NUMBER, WIDE_TYPES, Column, ColumnFiles, Parquet, logical_column
 from mrcore.kernels.values.cell_types import is_cell
@@ -166,10 +167,9 @@ def scan_of(node: Node) -> Source | None:
 
 def decoded_keys(keys: KeyExtraction, paths: tuple[str | bytes, ...]) -> KeyExtraction:
     """Returns the key extraction settings with the text decoding of ``paths`` applied, if they specify one."""
-    decoding: str = getattr(paths, "decoding", "")
+    decoding = options_of(paths).decoding
     if not decoding:
         return keys
-    from mrcore.formats.discovery.paths import Operands
     from mrcore.formats.text.encodings import is_read_by_lines
 
     if isinstance(paths, Operands) or not is_read_by_lines(decoding):  # the native sort cannot decode lines
@@ -821,7 +821,7 @@ def _plain_scan(stage: Stage, columns: Columns, *, takes_input: bool) -> Source 
     if stage != Stage((Source(read, source.operators),)) or not isinstance(read, Rows | MaterializedRows):
         return None
     if isinstance(read, Rows):
-        is_countable = isinstance(read.form, Parquet) or getattr(read.paths, "is_frame", False)
+        is_countable = isinstance(read.form, Parquet) or options_of(read.paths).is_frame
         if not (takes_input and is_countable and read.sample is None):
             return None
     for step in source.operators:

@@ -11,6 +11,7 @@ from mrcore.engine.operators import Operator
 from mrcore.engine.operators.row_spec import Sampling
 from mrcore.engine.operators.text import ParseLines, Tokenize
 from mrcore.engine.spec import LINES, KeyExtraction
+from mrcore.formats.discovery.paths import messages_of, options_of
 from mrcore.formats.row_form import ROW_NUMBER, Column, ColumnFiles, RowForm, file_format
 from mrcore.kernels.values.cell_types import logical_type
 
@@ -107,10 +108,10 @@ class RawDocuments(Documents, frozen=True, kw_only=True):
 
 def _reader_of(scan: Text | Rows) -> str:
     """Returns the name of the API call that created a file scan; for a data frame, the call that imported it."""
-    if (messages := getattr(scan.paths, "messages", None)) is not None:
+    if (messages := messages_of(scan.paths)) is not None:
         return str(messages.source.reader_name)
     reader = "read_text" if scan.form is None else f"read_{file_format(scan.form).method or 'files'}"
-    reader = getattr(scan.paths, "origin", "").partition("(")[0] or reader
+    reader = options_of(scan.paths).origin.partition("(")[0] or reader
     return f"{reader}, extract" if getattr(scan.form, "pattern", "") else reader
 
 

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Call, Col, Expression, Lit
 from mrcore.engine.expr.predicates import disjunction
+from mrcore.formats.discovery.paths import messages_of
 from mrcore.formats.row_form import POSITION_BITS, POSITION_PATH, Column, Columnar, Csv
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
@@ -87,7 +88,7 @@ def _ordered_inputs(node: Node) -> Sequence[Node] | None:
 
 def _has_positions(table: nodes.Table) -> bool:
     """Whether the table's reader can add the position of each row as a column."""
-    reads_files = type(table) is nodes.Table and getattr(table.paths, "messages", None) is None
+    reads_files = type(table) is nodes.Table and messages_of(table.paths) is None
     fits = table.size is not None and table.size < 1 << POSITION_BITS
     return reads_files and fits and isinstance(table.form, Csv | Columnar)
 

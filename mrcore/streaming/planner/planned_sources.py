@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from mrcore.engine.spec import RowSource
 from mrcore.errors import UsageError
-from mrcore.formats.discovery.paths import messages_of
+from mrcore.formats.discovery.paths import messages_of, options_of
 from mrcore.formats.row_form import JsonLines
 from mrcore.plan.explain import show_chain
 from mrcore.plan.nodes import Apply, Clocked, Scan, Table, walk
@@ -100,7 +100,7 @@ def _files(leaf: Table | Scan) -> tuple[object, ...]:
     """Returns a key that is equal for scans that read the same input in the same way."""
     return (
         leaf.paths,
-        getattr(leaf.paths, "decoding", ""),
+        options_of(leaf.paths).decoding,
         leaf.form,
         leaf.raw,
         listener_of(leaf),
