@@ -216,7 +216,7 @@ def _plan_of(
     ends = tuple([_end_of(sink, size) for sink, size in zip(sinks, compact_sizes, strict=True)])
     if len({end.name for end in ends}) < len(ends):
         raise UsageError("two sinks have the same name: give each its own directory or name")
-    code = _with_views(code_of(sinks, saved_identity, is_upgrade=settings.upgrade), ends)
+    code = _with_views(code_of([sink.end for sink in sinks], saved_identity, is_upgrade=settings.upgrade), ends)
     if is_url(state):
         _check_sources(code, state)
         settings = _for_store(settings, state)

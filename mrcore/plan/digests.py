@@ -15,6 +15,7 @@ from mrcore.formats.row_form import Column
 _PLAIN = frozenset([type(None), bool, int, float, str, bytes])
 # Encoded in one call: they hold only scalars, and a plan may have thousands.
 _ENCODABLE = frozenset([Call, Col, Lit, Column])
+_UNDIGESTED = ("digest", "former")  # see mrcore.plan.nodes.GroupBy
 _encode = msgspec.msgpack.encode
 
 
@@ -24,7 +25,7 @@ class Digested(msgspec.Struct, frozen=True, eq=False, kw_only=True):
     digest: bytes = b""
 
     def __post_init__(self) -> None:
-        fields = [getattr(self, name) for name in self.__struct_fields__ if name != "digest"]
+        fields = [getattr(self, name) for name in self.__struct_fields__ if name not in _UNDIGESTED]
         msgspec.structs.force_setattr(self, "digest", digest_of([type(self).__name__, *fields]))
 
     def __eq__(self, other: object) -> bool:

@@ -92,7 +92,11 @@ class Node(Digested, frozen=True, eq=False, kw_only=True, dict=True):
             return super().__reduce__()
         nodes = walk(self)
         index_by_digest = {node.digest: index for index, node in enumerate(nodes)}
-        detached_nodes = [super(Node, node.with_inputs((Node(),) * len(node.inputs))).__reduce__() for node in nodes]
+        detached_nodes: list[Any] = [
+            super(Node, node.with_inputs((Node(),) * len(node.inputs))).__reduce__() for node in nodes
+        ]
+        for _, (_, fields) in detached_nodes:
+            fields.pop("former", None)  # see GroupBy
         return _connected, (
             detached_nodes,
             [[index_by_digest[source.digest] for source in node.inputs] for node in nodes],
@@ -402,12 +406,18 @@ class GroupBy(Step, frozen=True, eq=False):
     """Aggregates rows: one row of the key and the aggregates for each group, sorted by key.
 
     Without keys it is a *scalar aggregate*, which outputs exactly one row even if its input is empty.
+
+    Attributes:
+        former: in a stream whose computed keys shadow columns, the plan of the whole ``agg()`` call and the plan that
+            mrcore 0.11.0 made for it. The stream's state, which decides between them, is not known until the sink is
+            called. The field says nothing about what the node computes, so it is neither digested nor pickled.
     """
 
     by: tuple[str, ...]
     aggregates: tuple[RowAggregate, ...]
     columns: tuple[Column, ...] = ()  # the input schema; set by state_columns()
     shown: tuple[str, ...] = ()  # the key columns in output order, if that differs from ``by``
+    former: tuple[Node, Node] | None = None
 
 
 class UnorderedGroupBy(GroupBy, frozen=True, eq=False):

@@ -5,6 +5,8 @@ from __future__ import annotations
 import contextlib
 from typing import Any, Generic, NoReturn, Self, TypeVar
 
+from msgspec.structs import replace
+
 from mrcore.dataflow.arguments import explains_methods, missing_attribute_error, whole_number
 from mrcore.dataflow.methods.column_checks import (
     UNSEEN,
@@ -177,13 +179,10 @@ class Grouped(Generic[DatasetT]):
             error.args = error.args if keyed is None else (str(error).replace(" of the row", ""),)
             raise
         if keyed is not None and not self._plan.is_bounded:
-            # A stream that mrcore 0.11.0 started needs that release's plan. Its state is not known until the sink is
-            # called, so attach the old plan now; see unbounded/resumed_streams.py.
             keywords = [name for name, is_keyword in self._replaced.items() if is_keyword]
             with contextlib.suppress(UsageError):  # if the old plan is invalid, no earlier release can have run it
-                vars(groups.plan)["reading_keys"] = planned(
-                    *preserve_shadowed_columns(unkeyed, keys, results, keywords)
-                ).plan
+                former = planned(*preserve_shadowed_columns(unkeyed, keys, results, keywords))
+                return self._make(_with_former(groups.plan, (groups.plan, former.plan)))
         return groups
 
     def _grouped(self, plan: Node, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
@@ -552,3 +551,10 @@ def _to_row_aggregate(name: str, aggregate: Any) -> RowAggregate:
 def _as_floats(column: str) -> str:
     """Returns the part of an error message that shows how to declare a column as float."""
     return f"with types={{{column!r}: 'float'}}, or --type {column}=float"
+
+
+def _with_former(plan: Node, former: tuple[Node, Node]) -> Node:
+    """Returns the plan of an ``agg()`` call with ``former`` set in its ``GroupBy``, which only projections follow."""
+    if isinstance(plan, GroupBy):
+        return replace(plan, former=former)
+    return plan.with_inputs((_with_former(plan.inputs[0], former),))

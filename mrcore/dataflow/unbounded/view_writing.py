@@ -16,7 +16,8 @@ from mrcore.plan.properties import columns_of, element_type
 from mrcore.runtime.sinks.places import sink_at
 from mrcore.storage.outputs.key_file import records_of_part
 from mrcore.streaming.planner import view_forms
-from mrcore.streaming.planner.legacy_folding import with_original_folding
+from mrcore.streaming.planner.legacy_behaviors import UNFOLDED_DOTTED_I
+from mrcore.streaming.planner.legacy_folding import with_legacy_folding
 from mrcore.streaming.runner.state_folder import read_stored_identity
 from mrcore.streaming.view.view_records import records_of_pairs, records_of_rows
 from mrcore.views.documents import CutNote
@@ -128,8 +129,9 @@ def _plan_mergeable_batch(plan: Node, notes: StreamNotes, options: Options) -> B
     problem = f"the batch job's result cannot be merged exactly with the stream of {notes.name!r}"
     if notes.refusal:
         raise UsageError(f"{problem}: {notes.refusal}")
-    if (identity := read_stored_identity(os.fsencode(notes.state))) is not None:
-        plan = with_original_folding(plan, identity)
+    identity = read_stored_identity(os.fsencode(notes.state))
+    if identity is not None and UNFOLDED_DOTTED_I.applies_to(identity):
+        plan = with_legacy_folding(plan)
     if not notes.form.is_added and view_forms.steps_digest(plan) != notes.steps:
         raise UsageError(f"{problem}: its transformations differ from the stream's: {_SAME_STEPS}")
     batch = view_forms.added_batch(plan, options, natively=False) if notes.form.is_added else None

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.expr.expressions import Expression
     from mrcore.plan.nodes import End, Node
+    from mrcore.streaming.program import Program
 
 # Wrappers that releases up to 0.10.0 did not insert.
 _ADDED = ("dt.days_as_seconds", "math.check_range", "math.in_range")
@@ -151,6 +152,11 @@ def _legacy_call(stored_steps: str, is_typed: bool, call: Call, arguments: list[
     products = [Call("multiply", (duration, factor)) for factor in (_SECONDS_A_DAY, Lit(1.0))]
     totals = [Call("dt.total_of_seconds", (seconds, *options)) for seconds in products]
     return next(filter(is_known, [*totals, Call("dt.total", (duration, *options))]), rebuilt)
+
+
+def extracts_natively(program: Program) -> bool:
+    """Whether a program evaluates ``extract`` natively. Up to mrcore 0.9.0, only Python evaluated it."""
+    return "Call(operation='extract'" in repr(program)
 
 
 def extracting_in_python(node: Node) -> Node:

@@ -14,17 +14,12 @@ from mrcore.plan.nodes import Node, Select, Tokens, rebuild
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
-    from mrcore.streaming.runner.state_folder import Identity
 
 NodeT = TypeVar("NodeT", bound=Node)
 
-_FOLDS_DOTTED_I_SINCE = 7  # the version of the state
 
-
-def with_original_folding(plan: NodeT, identity: Identity) -> NodeT:
-    """Returns the plan of a stream, or of its view's batch job, with the case folding of the stream's first start."""
-    if (identity.began or identity.version) >= _FOLDS_DOTTED_I_SINCE:
-        return plan
+def with_legacy_folding(plan: NodeT) -> NodeT:
+    """Returns the plan of a stream, or of its view's batch job, with the case folding of mrcore 0.11.0."""
     changed = rebuild(plan, _keeping_dotted_i)
     assert isinstance(changed, type(plan))
     return changed

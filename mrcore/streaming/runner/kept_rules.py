@@ -11,6 +11,7 @@ from mrcore.connectors.kafka.source import KafkaSource
 from mrcore.connectors.outages import FIRST_CONTACT_S, Outages
 from mrcore.errors import Unavailable, UsageError
 from mrcore.formats.message_rules import HEADER, MessageRules
+from mrcore.streaming.planner.legacy_behaviors import LATEST_IS_HIGH_WATERMARK
 from mrcore.streaming.runner.state_folder import read_stored_identity
 from mrcore.streaming.worker.worker_sources import ReadSource
 
@@ -68,7 +69,7 @@ def source_with_stored_rules(messages: MessageInput, state: StateFolder, number:
     if isinstance(source, KafkaSource):
         source = copy.copy(source)
         source.fetched = rules.fetched
-        if source.start == "latest" and state.identity.keeps_old_defaults:
+        if source.start == "latest" and LATEST_IS_HIGH_WATERMARK.applies_to(state.identity):
             source.start = "high_watermark"
     return ReadSource(source, messages.format._replace(rules=rules))
 

@@ -48,6 +48,7 @@ from mrcore.streaming.epochs.events import (
     WriteJournal,
 )
 from mrcore.streaming.epochs.ledger import Ledger
+from mrcore.streaming.planner.legacy_behaviors import close_delay_of
 from mrcore.streaming.runner.reports import silent_among
 from mrcore.streaming.sinks.catching_up import CatchingUp
 from mrcore.streaming.worker.bad_rows import Retry
@@ -520,7 +521,7 @@ class StreamLoop:
             return
         cut = self.source.cut(epoch, partitions, self.ledger.future)
         cut = msgspec.structs.replace(cut, watermark=self.ledger.watermark, time=int(1e6 * time.time()))
-        cut = msgspec.structs.replace(cut, skipped=self._letters.count, close_delay=self.state.identity.close_delay)
+        cut = msgspec.structs.replace(cut, skipped=self._letters.count, close_delay=close_delay_of(self.state.identity))
         if views := self._output.views.values():
             self.state.sync(self._sync)  # otherwise a later run might end this epoch at other offsets
             folders = [view.cut(epoch, cut.watermark) for view in views]

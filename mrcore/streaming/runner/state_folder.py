@@ -40,7 +40,7 @@ from mrcore.storage.journals.journal import open_journal
 from mrcore.streaming.planner.kept_schema import KeptSchema
 from mrcore.streaming.program import Program
 from mrcore.streaming.runner.stream_inputs import Input, inputs_of
-from mrcore.windowing.times import CLOSE_DELAY, TIME_MIN
+from mrcore.windowing.times import TIME_MIN
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -58,8 +58,6 @@ VERSION = 8
 earlier releases refuse it.
 """
 SYNC_S = 1.0
-_CLOSE_DELAY_SINCE = 5  # a format version, as is the next constant
-_NEW_DEFAULTS_SINCE = 8
 PROGRAM = b"program.json"
 _CHANGE = b"upgrade"
 RUNS = b"runs"
@@ -122,12 +120,9 @@ class Identity(msgspec.Struct, frozen=True):
     upgraded: int = 0
 
     @property
-    def keeps_old_defaults(self) -> bool:
-        """Whether mrcore 0.11.0 or an earlier release began the stream, and no later release has upgraded it.
-
-        Options whose default has changed since then keep their old default for such a stream.
-        """
-        return (self.upgraded or self.began or self.version) < _NEW_DEFAULTS_SINCE
+    def first_version(self) -> int:
+        """The format version with which the stream began; see :mod:`mrcore.streaming.planner.legacy_behaviors`."""
+        return self.began or self.version
 
     @property
     def places(self) -> dict[int, tuple[Input, ...]]:
@@ -138,12 +133,6 @@ class Identity(msgspec.Struct, frozen=True):
     def paths(self) -> dict[int, list[bytes]]:
         """The input paths of each source, by source number."""
         return {number: [place.path for place in places] for number, places in self.places.items()}
-
-    @property
-    def close_delay(self) -> int:
-        """The close delay of the stream's sessions; see :data:`mrcore.windowing.times.CLOSE_DELAY`."""
-        is_old = (self.began or self.version) < _CLOSE_DELAY_SINCE
-        return 0 if is_old and "window(Sessions(" in self.steps else CLOSE_DELAY
 
     def kept_schema(self, number: int) -> KeptSchema | None:
         """Returns a source's stored schema, or else the columns that the program reads; None for plain text."""
@@ -493,7 +482,7 @@ class StateFolder:
             return
         # Bump the version first: an earlier release would ignore the upgrade file.
         if self.identity.version != identity.version:
-            began = self.identity.began or self.identity.version
+            began = self.identity.first_version
             replace_file(path, msgspec.json.encode(replace(self.identity, version=identity.version, began=began)))
         change = _Change(text, [encode(record) for record in records])
         replace_file(os.path.join(self.path, _CHANGE), msgspec.msgpack.encode(change))

@@ -26,6 +26,7 @@ from mrcore.engine.keyed.steps import AsofJoin
 from mrcore.engine.running_code import replaying
 from mrcore.errors import CorruptionError, UsageError, UserCodeError, plain_text, shown
 from mrcore.storage.epochs.epoch_records import Epoch, Snapshot, of_source, partition_name, with_source
+from mrcore.streaming.planner.legacy_behaviors import NO_STORED_SCHEMA
 from mrcore.streaming.planner.stream_options import as_flags
 from mrcore.streaming.program import Keyed, functions_name
 from mrcore.streaming.runner.state_folder import RUNS, SourceIdentity, StateFolder, read_stored_identity
@@ -65,7 +66,7 @@ def migrate_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Ident
         return wanted
     matches, dropped = check_start(plan, stored, wanted)
     # Step 1: store the format version and the new or respelled inputs.
-    current = replace(stored, version=wanted.version, began=stored.began or stored.version)
+    current = replace(stored, version=wanted.version, began=stored.first_version)
     current = _with_inputs(current, {number: match.inputs for number, match in matches.items()})
     final = _upgraded(current, wanted) if plan.settings.upgrade else _without_upgrade(plan, stored, current, wanted)
     if current != stored:
@@ -174,7 +175,7 @@ def _upgraded(current: Identity, wanted: Identity) -> Identity:
     """Returns the identity for a start with ``upgrade=True``: ``current`` with the program of ``wanted``."""
     sources = [
         source
-        if current.began >= 3 or (source.schema and source.schema.rules)
+        if not NO_STORED_SCHEMA.applies_to(current) or (source.schema and source.schema.rules)
         else SourceIdentity(source.number, source.places)
         for source in wanted.sources
     ]
@@ -190,7 +191,7 @@ def _upgraded(current: Identity, wanted: Identity) -> Identity:
 
 def _without_upgrade(plan: StreamPlan, stored: Identity, current: Identity, wanted: Identity) -> Identity:
     """Returns the identity for a start without an upgrade: the stored program with the new user functions."""
-    schemas = {source.number: source.schema for source in wanted.sources if current.began >= 3}
+    schemas = {source.number: source.schema for source in wanted.sources if not NO_STORED_SCHEMA.applies_to(current)}
     pairs = [(source.schema, schemas.get(source.number)) for source in current.sources]
     if any(old is not None and new is not None and old.arguments != new.arguments for old, new in pairs):
         _note(plan, "the stream keeps its original reader arguments. To apply the new ones, pass upgrade=True")
