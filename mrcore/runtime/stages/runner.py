@@ -100,7 +100,7 @@ class StageRunner:
             parts = tasks.run_maps_alone()
             tasks.count_maps(parts)
         else:
-            maps, reduces, parts = tasks.run_special_shuffle() or tasks.run_shuffle()
+            maps, reduces, parts = tasks.run_own_shuffle() or tasks.run_shuffle()
             if tasks.has_map_tasks:
                 tasks.count_maps(maps)
             self.steps.counters.add_reduces(reduces, native=tasks.is_native)
@@ -208,7 +208,7 @@ class StageTasks:
         """Runs map tasks that write the output directly, adds their counters, and returns the parts in input order."""
         raise NotImplementedError
 
-    def run_special_shuffle(self) -> Reduced | None:
+    def run_own_shuffle(self) -> Reduced | None:
         """Runs the map and reduce tasks in a faster way than :meth:`run_shuffle`; returns None if there is none."""
         return None
 

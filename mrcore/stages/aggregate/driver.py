@@ -248,7 +248,7 @@ class AggregateTasks(StageTasks):
         self.steps.counters.add_reduces((), native=True)
         return self.joiner.finish(parts)
 
-    def run_special_shuffle(self) -> Reduced | None:
+    def run_own_shuffle(self) -> Reduced | None:
         """Runs the shuffle speculatively: each map task guesses where the first CSV row of its split begins.
 
         Returns the results of the shuffle, or None if guessing does not apply or a guess was wrong. The caller then

@@ -1,8 +1,8 @@
 """The driver side of text stages, which output sorted lines, or sorted keys with their counts or postings.
 
 The stage runner first calls ``try_run_alternative``, which handles the stages whose result is only a number. It then
-calls ``run_special_shuffle``, and if that returns None, runs the default shuffle of ``map_specs`` and ``reduce_specs``.
-A word count of files uses the special shuffle, which is in :mod:`mrcore.stages.text.distribution`.
+calls ``run_own_shuffle``, and if that returns None, runs the default shuffle of ``map_specs`` and ``reduce_specs``.
+A word count of files has its own shuffle, which is in :mod:`mrcore.stages.text.distribution`.
 """
 
 from __future__ import annotations
@@ -231,7 +231,7 @@ class TextTasks(StageTasks):
             self.delivery.take_number(round(merge_sketches(maps).estimate()))
         return 1
 
-    def run_special_shuffle(self) -> Reduced | None:
+    def run_own_shuffle(self) -> Reduced | None:
         """Runs the bucket shuffle of files, or the two-step shuffle of a stream. Returns None if neither applies."""
         if not self.has_map_tasks:
             return None
