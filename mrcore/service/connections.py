@@ -3,6 +3,9 @@
 uvicorn has no limit on the time or size of request headers, or on the number of connections and pipelined requests.
 This module adds limits through the callbacks of ``asyncio.Protocol`` and of httptools' parser. Invariant: a connection
 either has a response in progress, or a timer that will close it.
+
+uvicorn does not document the class that is extended here, so ``pyproject.toml`` allows only the tested minor version.
+Run ``tests/service/test_security.py`` before raising that bound.
 """
 
 from __future__ import annotations
