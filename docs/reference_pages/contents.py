@@ -17,6 +17,7 @@ class Page(NamedTuple):
             followed by all of its members.
         subject: the class whose docstring opens the page.
         introduction: Markdown that opens a page without a subject.
+        uses_sample_data: whether its examples need ``import mrcore as mr`` and the sample data.
     """
 
     file: str
@@ -25,6 +26,7 @@ class Page(NamedTuple):
     sections: dict[str, str]
     subject: str = ""
     introduction: str = ""
+    uses_sample_data: bool = True
 
 
 READING = Page(
@@ -321,6 +323,31 @@ ERRORS = Page(
     },
     introduction="Each error has an `exit_code`. The `mrcore` command exits with that status when the error occurs.",
 )
+CLUSTER = Page(
+    "cluster.md",
+    "mrcore.cluster",
+    "logical clocks, CRDTs, gossip membership, Chord, Raft and PBFT, for your own distributed programs",
+    {
+        "Clocks": "LamportClock VectorClock Order HybridClock IntervalClock Interval",
+        "CRDTs": (
+            "Lattice Replica GCounter PNCounter GSet ORSet LWWRegister MVRegister ORMap HyperLogLog check_resendable"
+        ),
+        "Gossip membership": "Membership MembershipConfig Member MemberStatus SendMessage ReportMember",
+        "Chord": "ChordNode ValueNode ChordConfig make_member place_of",
+        "Raft": "RaftNode RaftConfig Durable Snapshot Group",
+        "PBFT": "PbftReplica PbftClient PbftConfig",
+    },
+    introduction=(
+        "`mrcore.cluster` is a [library of distributed protocols](../../library/index.md) that do no I/O themselves. "
+        "You do not need it to run jobs. Its pages on [clocks](../../library/clocks.md), "
+        "[CRDTs](../../library/crdts.md), [membership](../../library/membership.md), [Chord](../../library/chord.md), "
+        "[Raft](../../library/raft.md) and [PBFT](../../library/pbft.md) have complete programs and the limits.\n\n"
+        "Chord, Raft and PBFT return actions, which the caller performs in order. Their classes are in the module "
+        "`actions` of each package, such as `mrcore.cluster.raft.actions`. In Chord's signatures, `Member` is the "
+        "result of `make_member`, and not the record of gossip membership."
+    ),
+    uses_sample_data=False,
+)
 
 PARTS = {
     "Datasets": (READING, DATASET, GROUPED),
@@ -328,11 +355,13 @@ PARTS = {
     "Jobs": (MAPREDUCE, CONTEXT, RUNNING, RESULTS, EXECUTORS),
     "Streams": (WINDOWS, STREAMS, KEYED_PROCESS),
     "Other systems, tests and errors": (CONNECTORS, STORES, CLIENT, TESTING, ERRORS),
+    "Distributed protocols": (CLUSTER,),
 }
 PAGES = [page for pages in PARTS.values() for page in pages]
 
 UNNAMED = {
     "client.handle": ("ServedHandle", "ServedResult"),
+    "cluster.crdt.lattice": ("Lattice",),
     "dataflow.expr.expressions": ("When", "Then", "NameMethods"),
     "dataflow.expr.series": ("Series",),
     "dataflow.methods.grouped": ("Grouped",),
@@ -373,6 +402,8 @@ PRIVATE = {
     "ForEachEpoch": "end_of",
     "JobHandle": "start",
     "Messages": "part",
+    "PbftReplica": "advance advance_all begin_view restore",
+    "RaftNode": "follow put commit_to write send",
     "ServedHandle": "start",
     "Sink": "end place stream_end options steps show_steps",
     "StreamHandle": "ask_to_end begun_state describe",

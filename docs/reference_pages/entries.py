@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import ast
+import enum
 import functools
 import importlib
 import inspect
+import itertools
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import msgspec
+
 import mrcore
+import mrcore.cluster
 from mrcore.engine.aggregates import Folded
 
 from .contents import NAMESPACES, ONLY_RECEIVED, PRIVATE, UNNAMED
@@ -28,7 +33,7 @@ class Entry(NamedTuple):
         name: as in the source and in ``contents``: ``read_csv``, ``Local`` or ``StringMethods.split``.
         title: its heading: ``mr.read_csv``, ``Local`` or ``Expr.str.split``.
         signature: empty for a class that users do not call.
-        spellings: all of its names in ``mr``.
+        spellings: all of its names in ``mr`` or ``mrcore.cluster``.
         base: the name of its nearest base class that has an entry.
     """
 
@@ -57,6 +62,7 @@ def _spellings() -> dict[Any, list[str]]:
     """Returns the names of each public object. It may have several, as ``mr.Sum`` is ``mr.sum``, or none."""
     values = {f"mr.{name}": getattr(mrcore, name) for name in [*mrcore.__all__, *mrcore._UNLISTED]}
     values |= {f"mr.testing.{name}": getattr(mrcore.testing, name) for name in mrcore.testing.__all__}
+    values |= {f"mrcore.cluster.{name}": getattr(mrcore.cluster, name) for name in mrcore.cluster.__all__}
     spellings: dict[Any, list[str]] = {}
     for name, value in values.items():
         if callable(value):
@@ -71,9 +77,9 @@ def _spellings() -> dict[Any, list[str]]:
 def _function_entry(function: Any, spellings: list[str]) -> Entry:
     definition = _definition(function)
     assert isinstance(definition, ast.FunctionDef)
-    title = spellings[0]
+    title = spellings[0].removeprefix("mrcore.cluster.")
     docstring = ast.get_docstring(definition) or ""
-    return Entry(title.rpartition(".")[2], title, _signature(title, definition), docstring, tuple(spellings))
+    return Entry(title.rpartition(".")[2], title, _signature(spellings[0], definition), docstring, tuple(spellings))
 
 
 def _class_entry(kind: type, spellings: dict[Any, list[str]]) -> Entry:
@@ -93,12 +99,32 @@ def _class_entry(kind: type, spellings: dict[Any, list[str]]) -> Entry:
         name,
         title,
         signature,
-        ast.get_docstring(_definition(kind)) or "",
+        _class_docstring(kind),
         tuple(spellings[kind]),
         base=documented_base.__name__ if documented_base else "",
         members=() if issubclass(kind, Folded) else tuple(_members(name, title, own_bases)),
         exit_code=kind.exit_code if is_error else None,
     )
+
+
+def _class_docstring(kind: type) -> str:
+    """Returns the docstring of a class. A struct or an enum also gets a list of its commented fields."""
+    definition = _definition(kind)
+    docstring = ast.get_docstring(definition) or ""
+    if not issubclass(kind, msgspec.Struct | enum.Enum) or "Attributes:" in docstring:
+        return docstring
+    lines = _source(kind.__module__).splitlines()
+    items = []
+    for node, following in itertools.pairwise([*definition.body, None]):
+        if isinstance(node, ast.Assign | ast.AnnAssign):
+            name = ast.unparse(node.targets[0] if isinstance(node, ast.Assign) else node.target)
+            if isinstance(following, ast.Expr):
+                text = " ".join(ast.literal_eval(following.value).split())
+                items.append(f"    {name}: {text[0].lower()}{text[1:]}")
+            elif comment := lines[node.end_lineno - 1].partition("  # ")[2]:
+                items.append(f"    {name}: {comment}.")
+    summary, *details = docstring.split("\n\n")
+    return "\n\n".join([summary, "\n".join(["Attributes:", *items]), *details]) if items else docstring
 
 
 def _members(class_name: str, class_title: str, bases: list[type]) -> Iterator[Entry]:
@@ -118,7 +144,21 @@ def _constructor(name: str, bases: list[type]) -> str:
         if initializer := _methods(_definition(base)).get("__init__"):
             # Only the aggregates take *more, in order to explain that it is a mistake.
             return _call(name, [text for text in _parameters(initializer) if text != "*more: object"], "")
+    if issubclass(bases[0], msgspec.Struct):
+        return _call(name, _struct_fields(bases[0]), "")
     return _call(name, _fields(_definition(bases[0])), "") if issubclass(bases[0], tuple) else ""
+
+
+def _struct_fields(kind: type[msgspec.Struct]) -> list[str]:
+    """Returns the fields of a struct with the values of their defaults, whose source may use private constants."""
+    parameters = inspect.signature(kind).parameters
+    fields = []
+    for text in _fields(_definition(kind)):
+        declaration, _, default = text.partition(" = ")
+        if type(value := parameters[text.partition(":")[0]].default) is int:
+            default = f"{value:_}"
+        fields.append(f"{declaration} = {default}" if default else declaration)
+    return fields
 
 
 def _fields(definition: Definition) -> list[str]:
@@ -142,8 +182,11 @@ def _call(name: str, parameters: list[str], ending: str) -> str:
 def _parameters(function: ast.FunctionDef) -> list[str]:
     """Returns the parameters as the source has them, without ``self``."""
     arguments = function.args
-    defaults = [None] * (len(arguments.args) - len(arguments.defaults)) + arguments.defaults
-    parameters = [_parameter(*pair) for pair in zip(arguments.args, defaults, strict=True) if pair[0].arg != "self"]
+    names = [*arguments.posonlyargs, *arguments.args]
+    defaults = [None] * (len(names) - len(arguments.defaults)) + arguments.defaults
+    parameters = [_parameter(*pair) for pair in zip(names, defaults, strict=True) if pair[0].arg != "self"]
+    if positional_count := sum(name.arg != "self" for name in arguments.posonlyargs):
+        parameters.insert(positional_count, "/")
     if arguments.vararg:
         parameters.append(f"*{ast.unparse(arguments.vararg)}")
     elif arguments.kwonlyargs:
@@ -169,8 +212,12 @@ def _definition(value: Any) -> Definition:
 
 @functools.cache
 def _definitions(module: str) -> dict[str, Definition]:
-    """Returns what a module defines. A kernel is described by its stub."""
+    """Returns what a module defines."""
+    return {node.name: node for node in ast.parse(_source(module)).body if isinstance(node, Definition)}
+
+
+def _source(module: str) -> str:
+    """Returns the text of a module. A kernel is described by its stub."""
     stem = Path(mrcore.__file__).parents[1].joinpath(*module.split("."))
     path = next(filter(Path.exists, (stem / "__init__.py", stem.with_suffix(".py"), stem.with_suffix(".pyi"))))
-    tree = ast.parse(path.read_text(encoding="utf-8"))
-    return {node.name: node for node in tree.body if isinstance(node, Definition)}
+    return path.read_text(encoding="utf-8")

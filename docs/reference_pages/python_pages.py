@@ -13,9 +13,9 @@ from .entries import Entry, all_entries
 INDEX = """\
 # Python reference
 
-These pages describe every public name of `import mrcore as mr`. `help(mr.read_csv)` shows the same text and example in
-Python. New users should read [Getting started](../getting-started.md) first. The [command line](cli.md) and the
-[HTTP API](openapi.json) have their own references.
+These pages describe every public name of `import mrcore as mr` and of `mrcore.cluster`. `help(mr.read_csv)` shows the
+same text and example in Python. New users should read [Getting started](../getting-started.md) first. The
+[command line](cli.md) and the [HTTP API](openapi.json) have their own references.
 
 To try an example, run `import mrcore as mr` in a new folder with the [sample data](../getting-started.md#sample-data).
 Examples with `mr.from_dict`, Arrow or Parquet output need the [`arrow` extra](../getting-started.md#extras). The tests
@@ -73,7 +73,8 @@ def _page(page: Page) -> Iterator[str]:
     summary, *details = _body(page, all_entries()[page.subject]) if page.subject else [page.introduction]
     yield summary
     yield "\n".join([_contents_line(page, title, names) for title, names in page.sections.items()])
-    yield CONVENTIONS
+    if page.uses_sample_data:
+        yield CONVENTIONS
     yield from details
     for title, names in page.sections.items():
         yield f"## {title}"
@@ -129,7 +130,7 @@ def _text(page: Page, entry: Entry) -> list[str]:
 
 def _link(page: Page, entry: Entry, target: str) -> str:
     """Returns a link to what a docstring names, or plain code if the reference has no heading for it."""
-    name = re.sub(r"^mrcore\.(testing\.)?", "", target)
+    name = re.sub(r"^mrcore\.(testing\.|cluster\.(?=\w+$|[A-Z]))?", "", target)
     if name == "errors":
         return "[Errors](errors.md)"
     # As in Sphinx, a bare name is first sought among the members of the same class, and then of its base.
@@ -139,7 +140,7 @@ def _link(page: Page, entry: Entry, target: str) -> str:
     if linked is None:
         return f"`{name}`"
     is_sibling = "." in linked.name and "." not in name
-    label = name if is_sibling else next(iter(linked.spellings), linked.title)
+    label = name if is_sibling else next(iter(linked.spellings), linked.title).removeprefix("mrcore.cluster.")
     place = _places()[linked.name]
     file = "" if place is page else place.file
     anchor = anchor_of(place.title if place.subject == linked.name else linked.title)

@@ -13,6 +13,7 @@ from unittest import mock
 import pytest
 
 import mrcore
+import mrcore.cluster
 from mrcore.cli.tools.sample_files import sample_files
 from mrcore.dataflow import executors, running
 
@@ -22,7 +23,7 @@ REFERENCE = DOCS / "reference"
 with pytest.MonkeyPatch.context() as patch:
     patch.syspath_prepend(DOCS)
     import reference_pages
-    from reference_pages import contents, docstrings, python_pages
+    from reference_pages import contents, docstrings, entries, python_pages
     from reference_pages.entries import all_entries
 
 ENTRIES = all_entries()
@@ -42,11 +43,23 @@ WITHOUT_EXAMPLE = {
     "it needs a service, and the example of its class shows the way": "Client.* ServedHandle.* ServedResult.*",
     "its value differs from run to run": "JobHandle.id StreamHandle.stream StreamHandle.workers StreamView.epoch",
     "it is a variant of a member that has one": "JobResult.distinct ProcessContext.cancel_timer StreamHandle.cancel",
+    "it needs a network around it, and a page in docs/library has the whole program": (
+        "ChordConfig ChordConfig.* ChordNode ChordNode.* ValueNode ValueNode.* make_member place_of "
+        "Member Member.* MemberStatus Membership Membership.* MembershipConfig ReportMember SendMessage "
+        "Durable Group Group.* RaftConfig RaftNode RaftNode.* Snapshot "
+        "PbftClient PbftClient.* PbftConfig PbftConfig.* PbftReplica PbftReplica.*"
+    ),
+    "it stores or prunes a CRDT, and the example of its class shows the updates": (
+        "GCounter.prune GSet.encode HyperLogLog.* LWWRegister.encode MVRegister.* ORMap.* ORSet.* PNCounter.*"
+    ),
 }
 """Public names by the reason why no example shows them. ``Class.*`` stands for its members."""
 
 SHOWN_BY = {
     "KeyedProcess": "ProcessContext ProcessContext.set_timer ProcessContext.time",
+    "GCounter": "Lattice Lattice.* Replica",
+    "IntervalClock": "Interval",
+    "VectorClock": "Order",
     "JobHandle.cancel": "JobCancelledError",
     "Store": "ObjectInfo register_store",
     "StreamSink": "SinkCursor Unavailable",
@@ -91,6 +104,20 @@ def test_each_public_name_has_one_place():
     assert sorted(placed) == sorted(ENTRIES), "add it to docs/reference_pages/contents.py"
     spellings = {spelling for entry in ENTRIES.values() for spelling in entry.spellings}
     assert [name for name in mrcore.__all__ if f"mr.{name}" not in spellings] == ["__version__", "testing"]
+    assert [name for name in mrcore.cluster.__all__ if f"mrcore.cluster.{name}" not in spellings] == []
+
+
+def test_no_two_public_objects_share_an_entry():
+    names = [value.__name__ for value in entries._spellings()]
+    assert sorted(names) == sorted(set(names))
+
+
+def test_the_settings_of_a_protocol_have_their_defaults_and_meanings(pages):
+    page = pages["python/cluster.md"]
+    assert "    period_ns: int = 600_000_000,\n" in page
+    assert "- `period_ns`: the interval between pings.\n" in page
+    assert "- `CONCURRENT`: neither happened before the other.\n" in page
+    assert "join(other: Self, /) -> bool" in page
 
 
 def test_no_two_headings_of_a_page_have_the_same_anchor(pages):
@@ -141,8 +168,8 @@ def is_shown_by_its_class(name):
     owner, _, member = name.rpartition(".")
     if not owner or len(ENTRIES[owner].members) > SMALL_CLASS_MEMBERS_MAX:
         return False
-    entries = [ENTRIES[owner], *ENTRIES[owner].members]
-    code = "".join([example.source for entry in entries for example in examples_of(entry.name)])
+    family = [ENTRIES[owner], *ENTRIES[owner].members]
+    code = "".join([example.source for entry in family for example in examples_of(entry.name)])
     return re.search(rf"(\.|def ){member}\b", code) is not None
 
 

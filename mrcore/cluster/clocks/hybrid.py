@@ -29,6 +29,15 @@ class HybridClock:
 
     Attributes:
         last: the largest timestamp issued or accepted so far.
+
+    Example:
+        >>> from mrcore.cluster import HybridClock
+        >>> sent = HybridClock().stamp(now_ms=1_000)
+        >>> behind = HybridClock()
+        >>> behind.receive(sent, now_ms=900)
+        True
+        >>> sent < behind.stamp(now_ms=900)
+        True
     """
 
     __slots__ = ("_ahead_max_ms", "last")

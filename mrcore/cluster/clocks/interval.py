@@ -27,6 +27,16 @@ class IntervalClock:
 
     Raises:
         ValueError: the uncertainty is negative, or is 0 without ``is_exact``.
+
+    Example:
+        >>> from mrcore.cluster import IntervalClock
+        >>> clock = IntervalClock(uncertainty_ns=5)
+        >>> clock.now(now_ns=100)
+        Interval(earliest_ns=95, latest_ns=105)
+        >>> clock.is_over(98, now_ns=100), clock.is_to_come(98, now_ns=100)
+        (False, False)
+        >>> clock.is_over(98, now_ns=100 + clock.wait_ns(98, now_ns=100))
+        True
     """
 
     __slots__ = ("uncertainty_ns",)

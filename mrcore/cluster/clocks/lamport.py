@@ -15,6 +15,14 @@ class LamportClock:
 
     Attributes:
         last: the largest timestamp so far.
+
+    Example:
+        >>> from mrcore.cluster import LamportClock
+        >>> clock = LamportClock()
+        >>> clock.stamp()
+        1
+        >>> clock.receive(7)
+        8
     """
 
     __slots__ = ("last",)

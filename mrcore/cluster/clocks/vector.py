@@ -18,7 +18,7 @@ class Order(enum.Enum):
     """How two events are related."""
 
     BEFORE = "before"  # the first may have caused the second
-    AFTER = "after"
+    AFTER = "after"  # the second may have caused the first
     EQUAL = "equal"  # both have the same causal history
     CONCURRENT = "concurrent"  # neither happened before the other
 
@@ -31,6 +31,17 @@ class VectorClock:
 
     Raises:
         ValueError: a count is below 0.
+
+    Example:
+        >>> from mrcore.cluster import VectorClock
+        >>> ann = VectorClock().stamp("ann")
+        >>> bob = VectorClock().stamp("bob")
+        >>> ann.order(bob)
+        <Order.CONCURRENT: 'concurrent'>
+        >>> ann.order(bob.receive(ann, "bob"))
+        <Order.BEFORE: 'before'>
+        >>> ann.merge(bob) == VectorClock({"ann": 1, "bob": 1})
+        True
     """
 
     __slots__ = ("_counts",)

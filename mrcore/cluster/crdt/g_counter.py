@@ -21,7 +21,17 @@ class _Form(msgspec.Struct, array_like=True, frozen=True, tag="g-counter"):
 
 
 class GCounter(Lattice):
-    """A counter that only grows."""
+    """A counter that only grows.
+
+    Example:
+        >>> from mrcore.cluster import GCounter, Replica
+        >>> here = GCounter()
+        >>> delta = here.add(Replica(1, "ann"), 2)
+        >>> here.join(GCounter().add(Replica(1, "bob"), 3))
+        True
+        >>> here.decode(here.encode()).value()
+        5
+    """
 
     __slots__ = ("_counts", "_pruned")
 

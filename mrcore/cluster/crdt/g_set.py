@@ -14,7 +14,17 @@ class _Form(msgspec.Struct, array_like=True, frozen=True, tag="g-set"):
 
 
 class GSet(Lattice):
-    """A set that only grows."""
+    """A set that only grows.
+
+    Example:
+        >>> from mrcore.cluster import GSet
+        >>> here = GSet()
+        >>> delta = here.add("red")
+        >>> here.join(GSet().add("blue"))
+        True
+        >>> sorted(here.value())
+        ['blue', 'red']
+    """
 
     __slots__ = ("_elements",)
 

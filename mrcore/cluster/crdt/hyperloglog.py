@@ -36,6 +36,15 @@ class HyperLogLog(Lattice):
 
     Raises:
         ValueError: the precision is out of range, or the registers are invalid for this precision.
+
+    Example:
+        >>> import xxhash
+        >>> from mrcore.cluster import HyperLogLog
+        >>> sketch = HyperLogLog()
+        >>> for word in (b"to", b"be", b"or", b"not", b"to", b"be"):
+        ...     delta = sketch.add(xxhash.xxh3_64_intdigest(word))
+        >>> round(sketch.value())
+        4
     """
 
     __slots__ = ("_precision", "_ranks")

@@ -64,6 +64,10 @@ def check_resendable(algebra: Algebra) -> None:
 
     Raises:
         ValueError: each state must be merged exactly once, or in order.
+
+    Example:
+        >>> from mrcore.cluster import GCounter, check_resendable
+        >>> check_resendable(GCounter())
     """
     for name in ("commutative", "idempotent"):
         if not getattr(algebra, name, False):

@@ -34,7 +34,17 @@ class _Write(msgspec.Struct, array_like=True, frozen=True, tag="lww-register"):
 
 
 class LWWRegister(Lattice):
-    """A register that holds the value with the largest timestamp (last writer wins)."""
+    """A register that holds the value with the largest timestamp (last writer wins).
+
+    Example:
+        >>> from mrcore.cluster import LWWRegister, Replica
+        >>> here = LWWRegister()
+        >>> delta = here.write(Replica(1, "ann"), "red", stamp=20)
+        >>> here.join(LWWRegister().write(Replica(1, "bob"), "blue", stamp=10))
+        True
+        >>> here.value(), here.stamp
+        ('red', 20)
+    """
 
     __slots__ = ("_write",)
 

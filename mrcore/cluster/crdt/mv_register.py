@@ -13,6 +13,15 @@ class MVRegister(Causal):
 
     Args:
         context: the causal context of the enclosing map, if this register is a value in a map.
+
+    Example:
+        >>> from mrcore.cluster import MVRegister, Replica
+        >>> here = MVRegister()
+        >>> delta = here.write(Replica(1, "ann"), "red")
+        >>> here.join(MVRegister().write(Replica(1, "bob"), "blue"))
+        True
+        >>> sorted(here.value())
+        ['blue', 'red']
     """
 
     __slots__ = ()

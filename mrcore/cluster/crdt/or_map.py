@@ -24,15 +24,19 @@ P = ParamSpec("P")
 class ORMap(Causal, Generic[C]):
     """A map whose values are CRDTs of one kind. A key is present while its value is not empty.
 
-    >>> from mrcore.cluster import ORMap, ORSet, Replica
-    >>> holders, me = ORMap(ORSet()), Replica(1, "driver")
-    >>> delta = holders.update("part-7", ORSet.add, me, "worker-3")
-    >>> holders.value()
-    {'part-7': frozenset({'worker-3'})}
-
     Args:
         values: an empty value that serves as the prototype; it is not modified.
         context: the causal context of the enclosing map, if this map is a value in another.
+
+    Example:
+        >>> from mrcore.cluster import ORMap, ORSet, Replica
+        >>> holders = ORMap(ORSet())
+        >>> delta = holders.update("part-7", ORSet.add, Replica(1, "driver"), "worker-3")
+        >>> holders.value()
+        {'part-7': frozenset({'worker-3'})}
+        >>> delta = holders.remove("part-7")
+        >>> holders.value()
+        {}
     """
 
     __slots__ = ("_kind", "_values", "depth", "kind")

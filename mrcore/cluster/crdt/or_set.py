@@ -18,6 +18,16 @@ class ORSet(Causal):
 
     Args:
         context: the causal context of the enclosing map, if this set is a value in a map.
+
+    Example:
+        >>> from mrcore.cluster import ORSet, Replica
+        >>> here = ORSet()
+        >>> delta = here.add(Replica(1, "ann"), "red")
+        >>> delta = here.remove("red")
+        >>> here.join(ORSet().add(Replica(1, "bob"), "red"))  # concurrent with the removal
+        True
+        >>> here.value()
+        frozenset({'red'})
     """
 
     __slots__ = ("_dots",)

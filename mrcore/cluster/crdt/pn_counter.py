@@ -16,7 +16,17 @@ class _Form(msgspec.Struct, array_like=True, frozen=True, tag="pn-counter"):
 
 
 class PNCounter(Lattice):
-    """A counter that goes up and down."""
+    """A counter that goes up and down.
+
+    Example:
+        >>> from mrcore.cluster import PNCounter, Replica
+        >>> here = PNCounter()
+        >>> delta = here.add(Replica(1, "ann"), 2)
+        >>> here.join(PNCounter().add(Replica(1, "bob"), -3))
+        True
+        >>> here.value()
+        -1
+    """
 
     __slots__ = ("_downs", "_ups")
 

@@ -27,7 +27,7 @@ Incarnation = Annotated[int, msgspec.Meta(ge=0, le=INCARNATION_MAX)]
 class MemberStatus(enum.IntEnum):
     """The presumed state of a member. Within one incarnation, a larger status overrides a smaller one."""
 
-    ALIVE = 0
+    ALIVE = 0  # is not suspected
     SUSPECT = 1  # did not reply, and may still refute the suspicion
     DEAD = 2  # did not refute the suspicion, or has left
 
