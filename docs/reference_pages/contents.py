@@ -406,7 +406,7 @@ PRIVATE = {
     "RaftNode": "follow put commit_to write send",
     "ServedHandle": "start",
     "Sink": "end place stream_end options steps show_steps",
-    "StreamHandle": "ask_to_end begun_state describe",
+    "StreamHandle": "ask_to_end begun_state describe start",
     "StreamSource": "inputs prefix open_enumerator open_partitions",
     "View": "end_of",
     "WindowGroups": "process top",  # they only raise an error

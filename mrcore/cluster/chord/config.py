@@ -16,7 +16,7 @@ class ChordConfig(msgspec.Struct, frozen=True):
     """
 
     hosts: int = 3  # the hosts that a successor list spans; all but one may fail at once
-    members_per_host: int = 1  # the maximum; they fail together, so successor lists are longer by this factor
+    members_per_host: int = 1  # the most members on one host; successor lists are longer by this factor
     stabilise_ns: int = 1_000_000_000  # the mean interval between stabilisation rounds
     answer_ns: int = 200_000_000  # the timeout after which a request is resent
     tries: int = 4  # the number of unanswered tries after which a member is considered dead

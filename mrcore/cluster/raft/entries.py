@@ -18,7 +18,7 @@ Names = Annotated[tuple[Name, ...], msgspec.Meta(max_length=MEMBERS_MAX)]
 class Group(msgspec.Struct, frozen=True, array_like=True):
     """The members of a Raft group. The two lists are sorted and disjoint."""
 
-    voters: Names
+    voters: Names  # the nodes that elect the leader, and of which a majority must store each entry
     learners: Names = ()  # new nodes, which receive all entries but do not vote until they have caught up
 
     @property

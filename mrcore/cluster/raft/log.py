@@ -15,8 +15,8 @@ class Snapshot(msgspec.Struct, frozen=True, array_like=True):
     """The state after applying all entries up to ``index``."""
 
     index: Number  # the last included entry; 0 if there is none
-    term: Number
-    group: Group
+    term: Number  # the term of that entry
+    group: Group  # the members as of that entry
     data: bytes  # opaque
 
 

@@ -40,7 +40,13 @@ if TYPE_CHECKING:
 
 
 class Durable(NamedTuple):
-    """The persistent state that a node starts from. In a new group, all nodes have the same snapshot at index 0."""
+    """The persistent state that a node starts from. In a new group, all nodes have the same snapshot at index 0.
+
+    Attributes:
+        snapshot: the latest snapshot that was written.
+        term, vote: those of the latest write.
+        entries: the log after the snapshot.
+    """
 
     snapshot: Snapshot
     term: int = 0
