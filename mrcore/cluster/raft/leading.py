@@ -168,16 +168,16 @@ class Leading:
         """Advances the commit index to the last entry of this term that a quorum has stored."""
         node = self._node
         voters = self._node.log.group.voters
-        matches = [
-            node.durable if name == node.me else 0 if name in self.refused else self._peers[name].match
-            for name in voters
-        ]
+        matches = [node.durable if name == node.me else self._match_of(name) for name in voters]
         index = sorted(matches, reverse=True)[node.log.group.quorum - 1]
         if index > node.commit and node.log.term_at(index) == node.term:
             node.commit_to(index)
             self._end_reads()
             if node.me not in voters and node.commit >= node.log.group_index:
                 node.follow(node.term)  # step down after committing its own removal (section 4.2.2)
+
+    def _match_of(self, name: str) -> int:
+        return 0 if name in self.refused else self._peers[name].match
 
     # ---- other nodes ----------------------------------------------------------------------------------
 

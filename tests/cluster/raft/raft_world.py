@@ -94,7 +94,9 @@ class RaftWorld:
         self.full = set()
         self.old = []
         self.is_healed = False
-        self.counts = dict.fromkeys(("final", "answers", "leaders", "kills", "reads", "groups", "snapshots"), 0)
+        self.counts = dict.fromkeys(
+            ("final", "answers", "leaders", "kills", "reads", "groups", "snapshots", "refusals"), 0
+        )
         self.laws = Laws(self)
         self.history = []
         self.numbers = 0

@@ -284,7 +284,7 @@ def leader_with_acknowledgement(*terms, match):
     node = node_of(*terms)
     write(node, lead(node))
     node.receive("b", Appended(node.term, 0, match, True), node.now_ns)
-    return node, said(node.pass_time(node.due_ns))[-1].round
+    return node, said(node.pass_time(node.now_ns + node.config.heartbeat_ns))[-1].round
 
 
 def test_a_follower_that_has_lost_acknowledged_entries_is_refused():

@@ -28,6 +28,7 @@ def test_a_worker_that_disconnects_before_its_refusal_is_harmless():
         coordinator=SimpleNamespace(admit=lambda *_: session, close=lambda one, now_ns: closed.append(one)),
         ports=SimpleNamespace(check=lambda worker, addresses, then: then("no answer")),
         worker_connections={},
+        last_heard_s={},
         note_refusal=lambda *refusal: notes.append(refusal),
         clock=clock,
         time=time,
