@@ -4,8 +4,8 @@ The backoff starts at 0.2 seconds and doubles up to 1.5 seconds. Names are resol
 thread, because that may take seconds. After a connection has broken, later ones use small packets, because a tunnel
 that silently drops large packets would break every connection (RFC 2923, section 2.1).
 
-The kernel of a frozen coordinator still accepts connections. So with several addresses, each gets only a short time to
-authenticate, and those that did not answer move to the end of the list.
+The kernel of a frozen coordinator still accepts connections. So each endpoint but the last gets only a short time
+to authenticate, and the addresses that did not answer move to the end of the list.
 """
 
 from __future__ import annotations
@@ -181,7 +181,7 @@ class Redialler:
                 self._fail,
                 pin=self._pin,
                 in_small_packets=self._has_connected,
-                is_impatient=len(self._addresses) > 1 and (self._slow_attempts + 1) % PATIENT_EVERY != 0,
+                is_impatient=(self._slow_attempts + 1) % PATIENT_EVERY != 0,
             )
         except MrcoreError as error:  # the token file is corrupt, or there are too many open files
             self._fail(error)
