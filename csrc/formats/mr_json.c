@@ -175,6 +175,18 @@ static int parse_nested(line_walk *walk, size_t from, const mr_json_key *key)
     return all_blank(walk->text, end, *walk->mark) || fail(walk, MR_JSON_STRUCTURE, end, MR_JSON_NONE);
 }
 
+/* Records that the object with node `index` is null in this row, so that the columns below it are not missing. */
+static void mark_below_null(line_walk *walk, uint32_t index)
+{
+    const mr_json_object *object = &walk->json->object[index];
+    for (const mr_json_key *key = object->wanted; key < object->wanted + object->wanted_count; key++) {
+        if (key->column != MR_JSON_NONE)
+            walk->json->seen[key->column] = (uint32_t)walk->row + 1 + MR_JSON_BELOW_NULL;
+        if (key->object != MR_JSON_NONE)
+            mark_below_null(walk, key->object);
+    }
+}
+
 /* Parses the value at or after offset `from`, stores it if `key` is a column, and advances walk->mark to the structural
  * character after it. Returns 0 on error. */
 static int parse_value(line_walk *walk, size_t from, const mr_json_key *key)
@@ -192,6 +204,8 @@ static int parse_value(line_walk *walk, size_t from, const mr_json_key *key)
     mr_string literal = trimmed(walk->text, from, *walk->mark);
     if (!literal.size)
         return fail(walk, MR_JSON_STRUCTURE, *walk->mark, MR_JSON_NONE);
+    if (key->object != MR_JSON_NONE && is_word(literal, "null"))
+        mark_below_null(walk, key->object);
     if (column != MR_JSON_NONE)
         return put_plain(walk, column, literal);
     check_digits(walk, walk->within, literal);
@@ -284,11 +298,7 @@ static int read_line(line_walk *walk, size_t start, size_t end)
             return 0;
         json->seen[json->rest] = (uint32_t)walk->row + 1;
     }
-    /* Columns whose key is missing are null. */
-    for (uint32_t c = 0; c < json->columns; c++)
-        if (json->seen[c] != walk->row + 1)
-            set_null(&json->column[c], walk->row);
-    return 1;
+    return fill_missing(walk);
 }
 
 /* Returns the SIMD implementation for decoding strings that matches the caller's choice of marks->mask. */
@@ -310,6 +320,9 @@ mr_status mr_json_read(mr_json *json, const uint8_t *text, size_t len, size_t st
         json->seen[c] = 0;
         memset(json->column[c].null, 0, MR_BATCH);
     }
+    json->missing.rows = 0;
+    if (json->missing.expected)
+        memset(json->missing.first, 0, json->columns * sizeof *json->missing.first);
     mr_json_marks *marks = &json->marks;
     line_walk walk = {.json = json, .vector = vector_of(marks), .text = text, .len = len, .spare = json->spare};
     size_t fast_path_offset = SIZE_MAX; /* a long line needs many scans; try the fast path on it only once */

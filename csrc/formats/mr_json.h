@@ -7,7 +7,7 @@
  * it had in the previous line. While a line has the same keys in the same order, one comparison per key finds its
  * column. Other keys are looked up in a hash table.
  *
- * - A missing key and the value null are both null. Empty lines are skipped.
+ * - A missing key and the value null are both null, unless mr_json_missing says otherwise. Empty lines are skipped.
  * - NaN, Infinity and -Infinity, which Python writes, are floats.
  * - Unselected keys are checked for structure only: they may be duplicated, and their values may be nested to any
  *   depth.
@@ -35,7 +35,8 @@ typedef enum {
     MR_JSON_NOT_UTF8 = 6,
     MR_JSON_BAD_ESCAPE = 7, /* an unknown escape sequence or an unpaired surrogate */
     MR_JSON_CONTROL = 8,    /* an unescaped control character in a string */
-    MR_JSON_INEXACT = 9     /* an int beyond 2^53 in a column inferred as float */
+    MR_JSON_INEXACT = 9,    /* an int beyond 2^53 in a column inferred as float */
+    MR_JSON_MISSING = 10    /* no key for an expected column */
 } mr_json_fault;
 
 /* A key of an object. */
@@ -90,6 +91,17 @@ typedef struct {
     uint32_t column;
 } mr_json_rounded;
 
+/* Finds the rows that lack the key of an expected column. A key below an object that is null does not count. */
+typedef struct {
+    const uint8_t *expected;  /* for each column, whether rows should have its key; NULL if none is expected */
+    int is_fault;             /* whether such a row is malformed */
+    uint8_t exempt[MR_BATCH]; /* for each row of the next batch, whether it may lack any key */
+    uint32_t *first;          /* for each column, 1 + the first row of the batch that lacks it, or 0 */
+    size_t rows;              /* number of such rows in the batch */
+} mr_json_missing;
+
+#define MR_JSON_BELOW_NULL 0x80000000u /* added in mr_json.seen if an object on the column's path is null */
+
 /* A JSON lines reader: its settings and caller-allocated buffers, its scan state, and the results of the last call. */
 typedef struct {
     mr_json_object *object; /* tree of selected paths; object[0] is the line's top-level object */
@@ -116,6 +128,7 @@ typedef struct {
     size_t blank_lines;      /* accumulated across calls */
     size_t next;             /* offset of the first unread line */
     size_t start[MR_BATCH];  /* offsets of the rows that were read */
+    mr_json_missing missing;
 } mr_json;
 
 /* Builds the hash table of an object's selected keys. Its slots must be zeroed. */

@@ -177,6 +177,8 @@ static inline size_t end_flat_line(line_walk *walk, size_t offset, uint64_t null
     offset += walk->text[offset] == '\r';
     if (walk->text[offset++] != '\n')
         return 0;
+    if (filled_columns != json->columns && json->missing.is_fault)
+        return 0;
     for (; null_keys; null_keys &= null_keys - 1)
         set_null(&json->column[object->known[__builtin_ctzll(null_keys)].column], walk->row);
     if (filled_columns == json->columns)
@@ -184,10 +186,7 @@ static inline size_t end_flat_line(line_walk *walk, size_t offset, uint64_t null
     for (uint32_t i = 0; i < object->known_count; i++)
         if (object->known[i].column != MR_JSON_NONE)
             json->seen[object->known[i].column] = (uint32_t)walk->row + 1;
-    for (uint32_t c = 0; c < json->columns; c++)
-        if (json->seen[c] != walk->row + 1)
-            set_null(&json->column[c], walk->row);
-    return offset;
+    return fill_missing(walk) ? offset : 0;
 }
 
 /* Parses the line at `start` if its keys and whitespace match the previous line (json->gap). Returns the offset after

@@ -119,6 +119,30 @@ static void set_null(mr_column *column, size_t row)
         column->numbers[row] = 0;
 }
 
+/* Sets the columns that got no value in this row to null, and records the expected ones. Returns 0 on error. */
+static inline int fill_missing(line_walk *walk)
+{
+    mr_json *json = walk->json;
+    mr_json_missing *missing = &json->missing;
+    const uint32_t row_number = (uint32_t)walk->row + 1;
+    size_t is_incomplete = 0;
+    for (uint32_t c = 0; c < json->columns; c++) {
+        if (json->seen[c] == row_number)
+            continue;
+        if (missing->expected && missing->expected[c] && json->seen[c] != row_number + MR_JSON_BELOW_NULL &&
+            !missing->exempt[walk->row]) {
+            if (missing->is_fault)
+                return fail(walk, MR_JSON_MISSING, walk->end, c);
+            if (!missing->first[c])
+                missing->first[c] = row_number;
+            is_incomplete = 1;
+        }
+        set_null(&json->column[c], walk->row);
+    }
+    missing->rows += is_incomplete;
+    return 1;
+}
+
 /* Fast path: stores a number with few digits and no exponent in a column. Returns 0 for any other text. */
 static inline int put_short_number(line_walk *walk, mr_column *column, mr_string text)
 {

@@ -239,11 +239,12 @@ def _message_digest_parts(read: Text | Rows) -> list[str]:
         return []
     from mrcore.engine.python.fingerprint import fingerprint_of
 
-    name, decode, rules, _ = messages.format
+    name, decode, rules, _, requires_fields = messages.format
     # The state of a built-in decoder is only a cache and a password.
     has_user_decoder = decode is not None and name == "jsonl"
     schema_option = rules.schemas if rules.resolution == "stated" else name == "avro" and rules.resolution == "writer"
-    options = filter(None, [rules.key_columns, rules.key_format, rules.tombstones, schema_option])
+    check = requires_fields and "require_fields"
+    options = filter(None, [rules.key_columns, rules.key_format, rules.tombstones, schema_option, check])
     return [repr((name, rules.metadata, *options)), fingerprint_of(decode) if has_user_decoder else ""]
 
 

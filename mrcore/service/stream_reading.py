@@ -40,6 +40,7 @@ _COUNTED = {
     "records_skipped": "Malformed rows that were skipped",
     "files_lost": "Files that were gone before they were read",
     "tombstones_skipped": "Messages without a value that were skipped",
+    "rows_incomplete": "Rows with null in place of a field that their message lacks",
     "gaps_skipped": "Ranges of messages that were gone before they were read",
 }
 _Time = Annotated[float, msgspec.Meta(ge=0, le=1e11)]

@@ -7,6 +7,8 @@ import time
 import uuid
 from pathlib import Path
 
+import pytest
+
 import mrcore as mr
 
 
@@ -150,3 +152,17 @@ def offsets_of(stream):
     """Returns the offset of each partition at the stream's last epoch, in the order of their names."""
     status = stream.describe()
     return [] if status is None else [one.offset for one in sorted(status.partitions, key=lambda one: one.name)]
+
+
+def run_to(got, dataset, state, offsets, **options):
+    stream = got.start(dataset, state, **options)
+    wait_for(stream, lambda: offsets_of(stream) == offsets)
+    return stream
+
+
+def crash(stream, logs):
+    """Leaves the state as a kill would: with epochs behind its last checkpoint."""
+    (logs.folder / "broken").touch()
+    with pytest.raises(mr.UserCodeError, match="broken"):
+        stream.wait()
+    (logs.folder / "broken").unlink()

@@ -6,7 +6,16 @@ import argparse
 
 from mrcore.cli.parser import Parser
 
-TOPIC_INPUT = ("start", "partitions", "metadata", "metadata_prefix", "registry", "group", "avro_schema")
+TOPIC_INPUT = (
+    "start",
+    "partitions",
+    "metadata",
+    "metadata_prefix",
+    "registry",
+    "group",
+    "avro_schema",
+    "require_fields",
+)
 SERVER_OUTPUT = ("table", "output_key", "create", "invalid_text", "delivery")
 MESSAGE_FORMATS = ("text", "avro")
 """Formats that apply only to Kafka messages, not to files."""
@@ -48,6 +57,11 @@ def add_topic_input(parser: Parser) -> None:
     group.add_argument("--registry", metavar="URL", help="schema registry; implies --format avro")
     group.add_argument(
         "--avro-schema", metavar="FILE", help="Avro reader schema, or 'writer' to read missing fields as null"
+    )
+    group.add_argument(
+        "--require-fields",
+        action="store_true",
+        help="treat a Kafka message that lacks a field as malformed, instead of reading the field as null",
     )
     add_kafka_config(group)
 

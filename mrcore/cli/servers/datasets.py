@@ -54,6 +54,7 @@ def read_topics(arguments: argparse.Namespace, *, as_bytes: bool = False) -> Dat
         delimiter=delimiter_of(arguments) or ",",
         group=getattr(arguments, "group", None),
         reader_schema=arguments.avro_schema,
+        require_fields=arguments.require_fields,
         **avro,
     )
 

@@ -36,6 +36,8 @@ _READER_REWRITES = {
     r"(?<!\S)metadata=True": "--metadata",
     r"\breader_schema=('[^']*')?": lambda match: f"--avro-schema {match[1] or ''}".rstrip(),
     r"(?<!\S)follow=True": "--follow",
+    r"(?<!\S)upgrade=True": "--upgrade",
+    r"(?<!\S)require_fields=True": "--require-fields",
     r"(?<=--skip-bad N) \(skip_bad=N\)": "",
     r",? or pass a function as decode=": "",
     r"\. If the reader has a schema=, state the type there": "",

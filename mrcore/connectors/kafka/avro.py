@@ -8,16 +8,17 @@ import io
 from typing import Any
 
 from mrcore.base.extras import install_advice
-from mrcore.base.findings import Kind, report
+from mrcore.base.findings import report
 from mrcore.connectors.kafka.avro_resolution import Resolution
 from mrcore.connectors.kafka.avro_schema import VALUE, AvroSchema
 from mrcore.connectors.kafka.avro_values import READERS
+from mrcore.engine.scan.missing_fields import INCOMPLETE_ROWS, listed_keys, note_of
 from mrcore.errors import AuthenticationError, BadRecordError, InputError, MrcoreError, UsageError, shown
 from mrcore.formats.message_rules import MessageRules
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Collection, Mapping, Sequence
 
     from mrcore.connectors.kafka.registry import Registered, Registry
 
@@ -63,6 +64,8 @@ class AvroDecoder:
         self._subjects = subjects
         self._types: Mapping[str, str] = {}
         self._rules = MessageRules()
+        self._noted = set[str]()
+        self._requires_fields = False
         self._readers: dict[bytes, Read] = {}  # by header
 
     def __repr__(self) -> str:
@@ -71,11 +74,25 @@ class AvroDecoder:
     def __getstate__(self) -> dict[str, Any]:
         return vars(self) | {"_readers": {}}
 
-    def for_columns(self, types: Mapping[str, str], rules: MessageRules) -> AvroDecoder:
-        """Returns a decoder that resolves messages against the reader's schemas, given the columns that are read."""
+    def for_columns(
+        self,
+        types: Mapping[str, str],
+        rules: MessageRules,
+        noted: set[str] | None = None,
+        *,
+        requires_fields: bool = False,
+    ) -> AvroDecoder:
+        """Returns a decoder that resolves messages against the reader's schemas, given the columns that are read.
+
+        Args:
+            noted: receives the columns that the decoder names in a note.
+            requires_fields: whether the caller refuses rows that lack a column, so that no note is needed.
+        """
         decoder = AvroDecoder(self.registry)
         decoder._types = {name: kind for name, kind in types.items() if name not in rules.added}
         decoder._rules = rules
+        decoder._noted = set() if noted is None else noted
+        decoder._requires_fields = requires_fields
         return decoder
 
     def key_of(self, key: bytes) -> Any:
@@ -132,15 +149,29 @@ class AvroDecoder:
         """Returns a function that decodes messages with a writer's schema, and reports the columns that they lack."""
         types = self._types
         promoted = {name for name, kind in schema.columns() if {kind, types.get(name)} == {"string", "binary"}}
+        resolution = None
         if self._rules.resolution != "writer":
             readers = [AvroSchema(text, referenced) for text, *referenced in self._rules.schemas]
-            resolution = Resolution(schema, readers, types, is_stated=self._rules.resolution == "stated")
+            written = [name for name, _ in schema.columns()]  # before the resolution changes the schema
+            is_stated = self._rules.resolution == "stated"
+            resolution = Resolution(schema, readers, types, is_stated=is_stated, requires_fields=self._requires_fields)
             promoted |= {name for name in resolution.filled if types[name] in ("string", "binary")}
-            if names := ", ".join(sorted(resolution.nulls)):
-                warning = f"Avro messages that lack {names} are read with null in place of each missing field"
-                report(Kind("", warning, "reader_schema= can state other defaults"), 0, f"schema {schema_id}")
+            if resolution.nulls and not self._requires_fields:
+                self._note_nulls(resolution.nulls, schema_id, written)
         read = _reader_of(schema_id, schema, _fastavro().parse_schema(schema.for_reading()))
+        if resolution is not None and resolution.kept_nulls:
+            read = _counting(read, resolution.kept_nulls, resolution.nulls - resolution.kept_nulls)
         return _promoting(read, {name: types[name] for name in sorted(promoted)})
+
+    def _note_nulls(self, fields: Collection[str], schema_id: int, written: Sequence[str]) -> None:
+        """Writes the note for fields that a schema lacks, given the fields that it has."""
+        prefixes = tuple([f"{name}." for name in fields])
+        self._noted.update([column for column in self._types if f"{column}.".startswith(prefixes)])
+        parents = {name.rpartition(".")[0] for name in fields}
+        siblings = [name for name in written if name.rpartition(".")[0] in parents]
+        contents = listed_keys(sorted(siblings, key=self._types.__contains__)) or "no fields there"
+        advice = "reader_schema= can state other defaults, and require_fields=True refuses such messages"
+        report(note_of(fields, advice, is_avro=True), 0, f"schema {schema_id} has {contents}")
 
     def known_schemas(self, name: str, messages: Sequence[bytes]) -> list[AvroSchema]:
         """Returns the latest schema of each subject, then the schemas of the sampled messages, newest first."""
@@ -179,6 +210,32 @@ def _failing_reader(reason: str) -> Read:
         raise BadRecordError(reason)
 
     return refuse
+
+
+def _counting(read: Read, kept_nulls: Collection[str], omitted: Collection[str]) -> Read:
+    """Wraps a decoding function to count the incomplete rows that the row parser does not see as such.
+
+    These have the record of a field in ``kept_nulls``, and not that of a field that rows lack (``omitted``).
+    """
+    kept_records = {tuple(name.split(".")[:-1]) for name in kept_nulls}
+    omitted_records = {tuple(name.split(".")[:-1]) for name in omitted}
+
+    def has_any(row: dict[str, Any], paths: Collection[tuple[str, ...]]) -> bool:
+        for path in paths:
+            value: object = row
+            for key in path:
+                value = value.get(key) if isinstance(value, dict) else None
+            if value is not None:
+                return True
+        return False
+
+    def count(message: bytes) -> dict[str, Any]:
+        row = read(message)
+        if has_any(row, kept_records) and not has_any(row, omitted_records):
+            report(INCOMPLETE_ROWS)
+        return row
+
+    return count
 
 
 def _promoting(read: Read, column_types: Mapping[str, str]) -> Read:

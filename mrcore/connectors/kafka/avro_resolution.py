@@ -50,20 +50,31 @@ class Resolution:
 
     Args:
         columns: the columns that the program reads, such as ``after.price``.
+        requires_fields: whether messages for which a column is in ``nulls`` will be refused.
 
     Attributes:
         filled: the columns whose values may come from a default or an alias.
         nulls: the columns that are null because the writer's schema lacks them.
+        kept_nulls: those of them that decoded rows have as null, because their record is also read as a whole. Rows
+            lack the others, so that the row parser counts or refuses them.
     """
 
     def __init__(
-        self, writer: AvroSchema, readers: Sequence[AvroSchema], columns: Collection[str], *, is_stated: bool
+        self,
+        writer: AvroSchema,
+        readers: Sequence[AvroSchema],
+        columns: Collection[str],
+        *,
+        is_stated: bool,
+        requires_fields: bool,
     ) -> None:
         self._writer = writer
         self._columns = columns
         self._is_stated = is_stated
+        self._requires_fields = requires_fields
         self._names: dict[tuple[object, ...], str] = {}  # the names of the resolved definitions, which may be recursive
         self.filled = set[str]()
+        self.kept_nulls = set[str]()
         self.nulls = set[str]() if writer.is_record else {name.partition(".")[0] for name in columns} - {VALUE}
         roots = [(reader, reader.root) for reader in readers]
         writer.root = self._resolve_type(writer.root, roots, "" if writer.is_record else _INSIDE_READ_COLUMN)
@@ -131,6 +142,11 @@ class Resolution:
             name = column.removeprefix(path or "").partition(".")[0]
             if sources.get(name) is None and defaults.get(name) is None:
                 self.nulls.add(f"{path}{name}")
+                is_read_whole = any(f"{path}".startswith(f"{other}.") for other in self._columns)
+                if name in sources and is_read_whole and not self._requires_fields:
+                    self.kept_nulls.add(f"{path}{name}")
+                else:
+                    sources.pop(name, None)
             elif sources[name] != name:
                 self.filled.add(column)
         # Resolve the type of each writer's field that is used.

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import bisect
+import functools
 import time
 from typing import Any
 
+from msgspec import UNSET
 from xxhash import xxh3_64_intdigest
 
 from mrcore.base.findings import Kind, report
@@ -45,6 +47,7 @@ class MessagePartitions(PartitionOpener):
         self.source = source
         self.context = place
         self.parser = MessageRows(place.rows, place.message_format, place.memory)
+        self.requires_fields = place.message_format.requires_fields
         self._reader: SourceReader | None = None
         self._partitions: dict[str, MessagePartition] = {}
         self._retry_s = 0.0  # when the source may be called again, or 0 if there is no outage
@@ -142,7 +145,7 @@ class MessagePartition(PartitionReader["Columns"]):
 
     @property
     def _position(self) -> OffsetPosition:
-        return OffsetPosition(self._log_id, self._offset, self._start)
+        return OffsetPosition(self._log_id, self._offset, self._start, self._shared.requires_fields or UNSET)
 
     @property
     def has_moved(self) -> bool:
@@ -201,7 +204,9 @@ class MessagePartition(PartitionReader["Columns"]):
         offsets = messages.offsets
         self.is_at_end = messages.is_last
         checked_count = 0  # the messages before this index were checked for tombstones
-        for result in parser.read(self._url, values, messages.metadata) if values else ():
+        requires_fields = bool((self._replay_end or self._position).requires_fields)
+        results = parser.read(self._url, values, offsets, messages.metadata, requires_fields=requires_fields)
+        for result in results if values else ():
             index = result.first if isinstance(result, Batch) else result.at
             if index > checked_count:
                 report_tombstones(self._url, values[checked_count:index], offsets[checked_count:index])
@@ -216,7 +221,7 @@ class MessagePartition(PartitionReader["Columns"]):
                 self._url, offsets[index], values[index] or b"", result.column, result.reason
             )
             self._offset = offsets[index]
-            if not self._shared.context.skip(letter, lambda letter=letter: error_of(letter)):  # type: ignore[misc]
+            if not self._shared.context.skip(letter, functools.partial(error_of, letter, result.remedy)):
                 raise Halted
             checked_count = index + 1
         report_tombstones(self._url, values[checked_count:], offsets[checked_count:])
@@ -348,6 +353,7 @@ class MessagePartition(PartitionReader["Columns"]):
         self._log_id = until.log_id
         self._offset = until.offset
         self._start = until.start
+        self._shared.parser.noted.clear()  # the notes of a replay are not printed
         self._replay_end = None
 
 

@@ -20,11 +20,14 @@ class OffsetPosition(msgspec.Struct, frozen=True):
 
     Attributes:
         start: the offset at which the stream started reading this log, or resumed after a gap.
+        requires_fields: whether the epoch that ends here refused messages with a missing field. Its replay must do the
+            same, even if the program has changed. It is left out of the encoding unless it is true.
     """
 
     log_id: str
     offset: int
     start: int = 0
+    requires_fields: bool | msgspec.UnsetType = msgspec.UNSET
 
     def encode(self) -> bytes:
         return msgspec.msgpack.encode(self)

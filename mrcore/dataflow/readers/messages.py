@@ -43,6 +43,7 @@ def read_kafka(
     key_schema: Schema | None = None,
     key_format: str | None = None,
     reader_schema: str | os.PathLike[str] | Mapping[str, Any] | Sequence[Any] | None = None,
+    require_fields: bool = False,
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the messages of a Kafka topic: one row for each. It needs the extra ``kafka``.
 
@@ -127,6 +128,10 @@ def read_kafka(
             columns, default values and aliases come from the newest schema of the registry subject ``TOPIC-value``,
             together with the schemas of sampled messages. A stream keeps using these until you restart it with
             ``upgrade=True``. With ``reader_schema="writer"``, a field that a message lacks is null.
+        require_fields: treat a message as malformed if it lacks a field that the program reads. By default the column
+            is null, and if it was declared, a note names it and the counter ``rows_incomplete`` counts the row. A field
+            that is null, a field inside an object that is null, and a tombstone do not count as missing. A stream needs
+            no upgrade to change this argument.
 
     Raises:
         UsageError: an argument is invalid, or confluent-kafka or fastavro is missing.
@@ -171,6 +176,7 @@ def read_kafka(
         key_schema=key_schema,
         key_format=key_format,
         reader_schema=reader_schema,
+        require_fields=require_fields,
     )
 
 
@@ -223,6 +229,7 @@ def read_source(
     key_schema: Schema | None = None,
     key_format: str | None = None,
     reader_schema: str | os.PathLike[str] | Mapping[str, Any] | Sequence[Any] | None = None,
+    require_fields: bool = False,
 ) -> Dataset[dict[str, Any]]:
     """Returns a dataset of the messages of your own :class:`mrcore.StreamSource`: one row for each.
 
@@ -275,7 +282,10 @@ def read_source(
     _check_rules(source, rules)
     if isinstance(source, KafkaSource):
         source.fetched = rules.fetched
-    message_format = MessageFormat(format_name, None if decode is None else require_function("decode", decode), rules)
+    if not isinstance(require_fields, bool):
+        raise UsageError(f"require_fields={require_fields!r}: write True or False")
+    decode = None if decode is None else require_function("decode", decode)
+    message_format = MessageFormat(format_name, decode, rules, requires_fields=require_fields)
     table_class = MessageTable
     if reader_schema is not None and format_name != "avro":
         raise UsageError("reader_schema= is only for Avro: add format='avro', or remove it")

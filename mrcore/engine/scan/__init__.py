@@ -9,7 +9,8 @@ with ``row_reader``, which chooses a reader, and ``text_rows``, which defines th
 - Columnar files: ``parquet_rows``, ``parquet_columns`` and ``nested_columns`` (the native scan), ``table_rows``
   (pyarrow), and ``column_rows`` (intermediate files).
 - Reading less: ``pruning`` (statistics) and ``pushdown`` (filters inside the scan).
-- Messages: ``message_reader``, ``message_rows``, ``message_keys``, ``joined_values`` and ``job_sources``.
+- Messages: ``message_reader``, ``message_rows``, ``message_keys``, ``missing_fields``, ``joined_values`` and
+  ``job_sources``.
 - Compressed input: ``unpacking``, ``decompressed_text`` and ``pieces``.
 - ``text_feed`` feeds plain text to a tokenizer, and ``folder_reader`` adds partition columns.
 - Errors: ``row_faults``, ``bad_values`` and ``bad_times``.

@@ -111,7 +111,7 @@ class MessageReader:
 
     def sample_of(self, values: Sequence[bytes]) -> Iterator[Columns]:
         """Yields :attr:`columns` for each batch of valid rows in sampled message values. Metadata columns are null."""
-        for parsed in self._parse_with_retry(values, None) if values else ():
+        for parsed in self._parse_with_retry(values, range(len(values)), None) if values else ():
             if isinstance(parsed, Batch) and not (self._parser.json and self._parser.json.normalize()):
                 yield self.columns
 
@@ -120,13 +120,13 @@ class MessageReader:
         self._messages = messages
         self._check_sizes()
         next_index = 0  # the messages before this index have been checked for tombstones
-        for parsed in self._parse_with_retry(messages.values, messages.metadata):
+        for parsed in self._parse_with_retry(messages.values, messages.offsets, messages.metadata):
             index = parsed.first if isinstance(parsed, Batch) else parsed.at
             if index > next_index:
                 report_tombstones(self._url, messages.values[next_index:index], messages.offsets[next_index:index])
             if isinstance(parsed, Fault):
                 next_index = index + 1
-                self._skip(index, parsed.column, parsed.reason)
+                self._skip(index, parsed.column, parsed.reason, parsed.remedy)
                 continue
             next_index = index + self.columns.rows
             self._indexes = range(index, next_index)
@@ -141,7 +141,9 @@ class MessageReader:
                 yield self.columns
         report_tombstones(self._url, messages.values[next_index:], messages.offsets[next_index:])
 
-    def _parse_with_retry(self, values: Sequence[bytes | None], metadata: Any) -> Iterator[Batch | Fault]:
+    def _parse_with_retry(
+        self, values: Sequence[bytes | None], offsets: Sequence[int], metadata: Any
+    ) -> Iterator[Batch | Fault]:
         """Yields the parsed batches, and a ``Fault`` for each malformed message.
 
         Retries for ``patience_s`` seconds if the schema registry is down.
@@ -149,7 +151,9 @@ class MessageReader:
         deadline_s = time.monotonic() + self._reader.patience_s
         while True:
             try:
-                yield from self._parser.read(self._url, values, metadata)
+                yield from self._parser.read(
+                    self._url, values, offsets, metadata, requires_fields=self._format.requires_fields
+                )
             except Unavailable as error:
                 if time.monotonic() >= deadline_s:
                     problem = f"gave up after {self._reader.patience_s:.0f} s: {error}"
@@ -177,14 +181,14 @@ class MessageReader:
         self.columns.keep(rows)
         self._indexes = [self._indexes[row] for row in rows]
 
-    def _skip(self, index: int, column: str, reason: str) -> None:
+    def _skip(self, index: int, column: str, reason: str, remedy: str = "") -> None:
         """Skips and logs the malformed message at ``index``. Raises BadRecordError if the skip limit is reached."""
         value = self._messages.values[index] or b""
         dead_letter = dead_letter_of_message(
             self._url, self._messages.offsets[index], value[:TEXT_BYTES], column, reason
         )
         if self.skipped >= self._source.skips:
-            raise BadRecordError(f"{error_of(dead_letter)}; or skip it with --skip-bad N (skip_bad=N)")
+            raise BadRecordError(f"{error_of(dead_letter, remedy)}; or skip it with --skip-bad N (skip_bad=N)")
         self.skipped += 1
         if self._log is not None and not self._log.is_full:
             self._log.add(dead_letter)

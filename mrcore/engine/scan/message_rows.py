@@ -6,7 +6,6 @@ that would produce no row or several rows is rejected beforehand, so the n-th ro
 
 from __future__ import annotations
 
-import contextlib
 import itertools
 import json
 import math
@@ -20,6 +19,7 @@ from mrcore.engine.scan.csv_rows import CsvRows
 from mrcore.engine.scan.joined_values import JoinedValues, joined
 from mrcore.engine.scan.json_rows import JsonRows
 from mrcore.engine.scan.message_keys import key_columns
+from mrcore.engine.scan.missing_fields import MissingFields
 from mrcore.engine.skipped_rows import OFFSET, SkippedRow
 from mrcore.errors import AuthenticationError, BadRecordError, MrcoreError, Unavailable, plain_text, shown
 from mrcore.formats.csv.csv_header import Header
@@ -39,9 +39,6 @@ if TYPE_CHECKING:
 
 SHOWN_BYTES = 80  # the maximum bytes of a bad message quoted in an error or a warning
 TOMBSTONES = Kind("tombstones_skipped", "messages without a value (tombstones) are skipped")
-UNSEEN_KEYS = Kind("", "columns that the first messages lack are null", "check their names and case in schema=")
-# The number of messages whose JSON keys are compared with the declared columns.
-KEYS_SAMPLE = 20
 _HTTP_CLIENTS = ("httpx", "httpcore", "requests", "urllib3")
 _encode_lines = msgspec.json.Encoder().encode_lines
 
@@ -53,12 +50,15 @@ class MessageFormat(NamedTuple):
         name: ``jsonl``, ``csv``, ``text``, or the name of the format that ``decode`` reads.
         decode: converts the bytes of a message to a dict.
         decode_key: decodes an Avro key. None if there is no schema registry.
+        requires_fields: whether a message that lacks the field of a column is malformed. A stream does not store it
+            with the rules, so that it can change without an upgrade.
     """
 
     name: str
     decode: Callable[[bytes], Any] | None = None
     rules: MessageRules = MessageRules()
     decode_key: Callable[[bytes], Any] | None = None
+    requires_fields: bool = False
 
 
 class Batch(NamedTuple):
@@ -69,11 +69,12 @@ class Batch(NamedTuple):
 
 
 class Fault(NamedTuple):
-    """A malformed message. ``at`` is its index in the fetched batch."""
+    """A malformed message. ``at`` is its index in the fetched batch. An empty ``remedy`` means the usual one."""
 
     at: int
     column: str
     reason: str
+    remedy: str = ""
 
 
 def dead_letter_of_message(partition: str, offset: int, value: bytes, column: str = "", reason: str = "") -> SkippedRow:
@@ -81,15 +82,15 @@ def dead_letter_of_message(partition: str, offset: int, value: bytes, column: st
     return SkippedRow(partition.encode(), offset, -1, -1, OFFSET, column, reason, value)
 
 
-def error_of(letter: SkippedRow) -> BadRecordError:
+def error_of(letter: SkippedRow, remedy: str = "") -> BadRecordError:
     """Returns the error for a malformed message, given its dead letter. It is used when skipping is not allowed."""
     location = f"{shown(letter.path)}, offset {letter.at}" + (f", column {letter.column}" if letter.column else "")
     excerpt = shown(letter.text[:SHOWN_BYTES]) + ("..." if len(letter.text) > SHOWN_BYTES else "")
-    remedy = "check the reader's format and the types of its columns"
-    if letter.column:
+    if not remedy and letter.column:
         remedy = (
             f"change its type with types={{{letter.column!r}: ...}} or schema=, and for a stream also pass upgrade=True"
         )
+    remedy = remedy or "check the reader's format and the types of its columns"
     return BadRecordError(": ".join(filter(None, [letter.reason, location, excerpt, remedy])))
 
 
@@ -105,6 +106,9 @@ class MessageRows:
     Args:
         source: the line format, and the columns to read.
         memory: the memory budget in bytes, which limits the size of a row.
+
+    Attributes:
+        noted: the names of the columns whose missing fields have had a note.
     """
 
     def __init__(self, source: RowSource, message_format: MessageFormat, memory: int) -> None:
@@ -112,8 +116,11 @@ class MessageRows:
         self._rules = message_format.rules
         self._form = source.form
         self._types = {column.name: column.type for column in source.columns}
+        self.noted = set[str]()
         if for_columns := getattr(message_format.decode, "for_columns", None):  # Avro
-            self._format = message_format._replace(decode=for_columns(self._types, self._rules))
+            decode = for_columns(self._types, self._rules, self.noted, requires_fields=message_format.requires_fields)
+            self._format = message_format._replace(decode=decode)
+        self._missing: MissingFields | None = None  # a CSV row that lacks a field is always malformed
         self._files: CsvRows | JsonRows
         self._reader: TextReader
         if isinstance(source.form, Csv):
@@ -124,19 +131,21 @@ class MessageRows:
         else:
             self._files = JsonRows(source, memory)
             self._reader = self._files.open_text(b"a message")
+            self._missing = MissingFields(
+                self._reader, source.columns, self._rules.added, self.noted, is_avro=message_format.name == "avro"
+            )
         self.columns = self._files.columns
-        added_columns = self._rules.added
-        declared_columns = [column for column in source.columns if len(column.path) == 1 and not column.guessed]
-        self._unseen_keys = [
-            column.name
-            for column in declared_columns
-            if column.name not in added_columns and isinstance(self._files, JsonRows)
-        ]
         self.size = 0
         """The bytes of text parsed by the last call of :meth:`read`."""
 
     def read(
-        self, partition: str, values: Sequence[bytes | None], metadata: Mapping[str, Sequence[Any]] | None
+        self,
+        partition: str,
+        values: Sequence[bytes | None],
+        offsets: Sequence[int],
+        metadata: Mapping[str, Sequence[Any]] | None,
+        *,
+        requires_fields: bool,
     ) -> Iterator[Batch | Fault]:
         """Yields batches of rows, and a ``Fault`` for each malformed message, in message order.
 
@@ -147,8 +156,9 @@ class MessageRows:
         """
         faults: Faults = {}
         lines, text = self._lines(values, faults)
-        if self._unseen_keys:
-            self._warn_of_missing_keys(partition, lines)
+        if self._missing is not None:
+            tombstones = [index for index, reason in faults.items() if not reason] if self._rules.tombstones else []
+            self._missing.begin(partition, lines, offsets, tombstones, requires_fields=requires_fields)
         if self._rules.added:
             lines = self._add_metadata_columns(lines, metadata, faults)
             text = None
@@ -163,44 +173,30 @@ class MessageRows:
                 yield Fault(stop, "", faults[stop])
             start = stop + 1
 
-    def _warn_of_missing_keys(self, partition: str, lines: Sequence[bytes]) -> None:
-        """Warns once about declared columns that the first messages lack, if the schema is probably wrong.
-
-        That is assumed if a key differs from a column only in case, or if all of several columns are missing.
-        """
-        keys: dict[str, None] = {}
-        for line in lines[:KEYS_SAMPLE]:
-            with contextlib.suppress(ValueError, RecursionError):
-                keys |= dict.fromkeys(json.loads(line))
-        if not keys:
-            return
-        folded_keys = [key.casefold() for key in keys]
-        missing = [name for name in self._unseen_keys if name not in keys]
-        are_all_missing = len(missing) == len(self._unseen_keys) > 1
-        self._unseen_keys = []
-        if suspect_columns := [name for name in missing if are_all_missing or name.casefold() in folded_keys]:
-            report(
-                UNSEEN_KEYS, 0, f"{', '.join(suspect_columns)} in {partition}, which has {', '.join(list(keys)[:20])}"
-            )
-
     def _parse(
         self, partition: str, text: bytes, lines: Sequence[bytes], index: int, stop: int
     ) -> Iterator[Batch | Fault]:
         """Parses ``lines[index:stop]``, joined with LF as ``text``. Yields batches, and a ``Fault`` per bad line."""
         reader = self._reader
+        missing = self._missing
         self.size += len(text)
         line_starts: list[int] = []
         first = index
         reader.begin(text)
         try:
             while True:
-                while rows := reader.read(len(text), len(text), True):
+                while rows := (
+                    reader.read(len(text), len(text), True) if missing is None else missing.read(len(text), index)
+                ):
                     yield Batch(self.columns, index)
                     index += rows
                 self._files.report(reader, text, partition.encode())  # type: ignore[arg-type]
                 if not reader.fault:
                     break
-                yield Fault(index, *self._files.fault_of(reader))
+                if missing is not None and reader.fault == "missing":
+                    yield Fault(index, *missing.fault_of(index))
+                else:
+                    yield Fault(index, *self._files.fault_of(reader))
                 index += 1
                 # Resume at the line after the malformed one.
                 line_starts = line_starts or [0, *itertools.accumulate(len(line) + 1 for line in lines[first:stop])]

@@ -121,7 +121,14 @@ cdef extern from "formats/mr_json.h" nogil:
         size_t at
         size_t size
         uint32_t column
+    ctypedef struct mr_json_missing:
+        const uint8_t *expected
+        bint is_fault
+        uint8_t *exempt
+        uint32_t *first
+        size_t rows
     ctypedef struct mr_json:
+        mr_json_missing missing
         mr_json_rounded rounded
         const mr_json_null *null
         uint32_t nulls

@@ -12,7 +12,7 @@ from mrcore.kernels.values.columns cimport Columns, TextReader
 
 # The names of the line errors, indexed by mr_json_fault.
 FAULTS = ("", "structure", "duplicate", "too deep", "other type", "too large", "not utf-8", "bad escape",
-          "control", "inexact")
+          "control", "inexact", "missing")
 PARSED = 2  # MR_JSON_PARSED
 KEY_ROOM = 4096  # the size in bytes of each object's cache of previously seen keys
 
@@ -64,7 +64,7 @@ cdef class JsonReader(TextReader):
     cdef _c.mr_json json
     cdef Pages memory, marks
     cdef bytearray masks
-    cdef bytes names
+    cdef bytes names, expected
     cdef list null_texts
     cdef size_t marks_max, size
     cdef object too_long
@@ -89,11 +89,11 @@ cdef class JsonReader(TextReader):
         self.null_texts = [bytes(text) for text in nulls]
         others = 2 * _c.MR_JSON_OTHERS if () in paths else 0
         # One allocation holds, in this order: the trie's nodes and keys, the null markers, the table of unrequested
-        # keys, the line offsets, `seen`, each node's hash slots, the column flags, and each node's key cache.
+        # keys, the line offsets, `seen`, `first`, each node's hash slots, the column flags, and each node's key cache.
         self.memory = Pages(
             len(objects) * (sizeof(_c.mr_json_object) + KEY_ROOM) + key_count * sizeof(_c.mr_json_key)
             + len(self.null_texts) * sizeof(_c.mr_json_null) + others * sizeof(_c.mr_json_other)
-            + (_c.MR_JSON_SCAN + 2 + count + sum([slots_for(len(node)) for node in objects])) * sizeof(uint32_t)
+            + (_c.MR_JSON_SCAN + 2 + 2 * count + sum([slots_for(len(node)) for node in objects])) * sizeof(uint32_t)
             + count + 1
         )
         tree = <_c.mr_json_object *>self.memory.address
@@ -108,7 +108,8 @@ cdef class JsonReader(TextReader):
         self.json.other = <_c.mr_json_other *>null
         self.json.marks.lines = <uint32_t *>(self.json.other + others)
         self.json.seen = self.json.marks.lines + _c.MR_JSON_SCAN + 2
-        slots = self.json.seen + count
+        self.json.missing.first = self.json.seen + count
+        slots = self.json.missing.first + count
         is_guessed = <uint8_t *>(slots + <size_t>sum([slots_for(len(node)) for node in objects]))
         name = <const uint8_t *><const char *>self.names
         key_cache = <size_t>(is_guessed + count)
@@ -187,6 +188,27 @@ cdef class JsonReader(TextReader):
         self.set_outcome(self.json.next, FAULTS[<int>self.json.fault], self.json.fault_at, self.json.fault_column,
                          _c.mr_json_row_end(&self.json))
         return self.columns.rows
+
+    def expect(self, bytes flags not None, bint is_fault):
+        """Sets whether rows should have the key of each of the first columns, and whether they are malformed if not."""
+        self.expected = flags.ljust(self.json.columns, b"\0")
+        self.json.missing.expected = self.expected
+        self.json.missing.is_fault = is_fault
+
+    def exempt(self, const uint8_t[::1] flags not None):
+        """Sets, for each of the first rows of the next batch, whether it may lack the expected keys."""
+        if flags.shape[0]:
+            memcpy(self.json.missing.exempt, &flags[0], min(<size_t>flags.shape[0], sizeof(self.json.missing.exempt)))
+
+    def missing(self):
+        """Returns how many rows of the last batch lack an expected key, and by column the first row that lacks it."""
+        cdef const uint32_t *first = self.json.missing.first
+        cdef uint32_t column
+        if not self.json.missing.rows:
+            return 0, {}
+        return self.json.missing.rows, {
+            column: first[column] - 1 for column in range(self.json.columns) if first[column]
+        }
 
     def take_rounded(self):
         """Returns and resets the report of numbers that lost digits when read as floats.

@@ -114,7 +114,8 @@ class StreamResult(NamedTuple):
             - ``rows_repeated`` counts duplicate events that were dropped, and ``records_skipped`` counts bad rows.
             - ``files_lost`` and ``gaps_skipped`` count files and ranges of messages that disappeared before they were
               read.
-            - ``tombstones_skipped`` counts messages without a value.
+            - ``tombstones_skipped`` counts messages without a value, and ``rows_incomplete`` counts rows with null in
+              place of a field that their message lacks.
             - ``lines_refused``, ``lines_cut_off`` and ``connections_refused`` count what ``listen()`` dropped in this
               run.
             - ``workers_lost`` counts workers that died in this run, and ``files_emptied`` counts files that were

@@ -182,17 +182,6 @@ def test_an_unreadable_source_is_refused_before_state_is_created(logs, got, stat
     assert not state.exists()
 
 
-@pytest.mark.parametrize(
-    ("schema", "doubted"),
-    [("ID int, p float", "ID in"), ("number int, price float", "number, price in"), ("id int, rare float", None)],
-)
-def test_a_schema_that_does_not_fit_the_keys_gets_a_note(logs, got, state, capfd, schema, doubted):
-    logs.append([{"id": 1, "p": 1.5}])
-    got.start(mr.read_source(logs, schema=schema, follow=True), state).drain()
-    said = capfd.readouterr().err
-    assert f"are null: {doubted} source://logs/0, which has id, p" in said if doubted else not said
-
-
 def test_metadata_can_have_a_prefix(logs, got, state):
     logs.append([{"offset": 9}, {}])
     got.start(mr.read_source(logs, follow=True, metadata="log_").select("offset", "log_offset"), state).drain()

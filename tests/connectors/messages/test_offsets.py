@@ -5,7 +5,7 @@ import json
 import time
 
 import pytest
-from log_source import LogReader, LogSource, offsets_of, wait_for
+from log_source import LogReader, LogSource, crash, offsets_of, run_to, wait_for
 
 import mrcore as mr
 from mrcore.connectors import outages
@@ -23,20 +23,6 @@ def rows(*bounds):
 def counts(logs, **clock):
     timed = numbers(logs).with_time("n", unit="s", disorder="0s", **clock)
     return timed.window(mr.Tumbling("10s")).agg(count=mr.count())
-
-
-def run_to(got, dataset, state, offsets, **options):
-    stream = got.start(dataset, state, **options)
-    wait_for(stream, lambda: offsets_of(stream) == offsets)
-    return stream
-
-
-def crash(stream, logs):
-    """Leaves the state as a kill would: with epochs behind its last checkpoint."""
-    (logs.folder / "broken").touch()
-    with pytest.raises(mr.UserCodeError, match="broken"):
-        stream.wait()
-    (logs.folder / "broken").unlink()
 
 
 @pytest.mark.parametrize("workers", [1, 2])

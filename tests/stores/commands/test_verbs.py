@@ -103,6 +103,18 @@ def test_avro_is_read_with_a_registry(run, kafka, target):
         assert run("head", "--registry", registry.url, target) == ["n", "7"]
 
 
+def test_a_missing_field_is_noted_or_refused(shell, kafka, target):
+    kafka.send(name_of(target), [{"n": 1}, {"m": 2}])
+    command = ["convert", "--schema", "n int", "--to", "jsonl", target]
+    done = shell.run(*command)
+    assert done.out.splitlines() == [b'{"n":1}', b'{"n":null}']
+    assert b"lack n are read with null" in done.err and b"with --require-fields" in done.err
+    assert shell.run(*command, "--require-fields").failed(
+        3, "lacks the field n, and has m", "removing --require-fields"
+    )
+    assert shell.run(*command, "--require-fields", "--skip-bad", "1").out.splitlines() == [b'{"n":1}']
+
+
 def test_batch_jobs_write_to_topics_and_tables(run, kafka, database, clicks, target, shop):
     run("aggregate", "--by", "user", "--agg", "count", clicks, "-o", target, "--output-key", "user", "--to", "csv")
     assert [(one.key(), one.value()) for one in kafka.messages(name_of(target))] == [(b"a", b"a,3"), (b"b", b"b,3")]

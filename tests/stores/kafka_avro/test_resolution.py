@@ -142,3 +142,42 @@ def test_a_removed_field_without_a_default_fails_only_if_it_is_read(logs, regist
         got.start(rows, state).drain()
     got.start(read(logs, registry, follow=True, reader_schema="writer"), state, upgrade=True).drain()
     assert got.column("price") == [3, None]
+
+
+@pytest.mark.parametrize("follow", [False, True])
+@pytest.mark.parametrize("reader_schema", [None, "writer", "stated"])
+def test_a_renamed_optional_field_is_counted_or_refused(logs, registry, got, tmp_path, capfd, follow, reader_schema):
+    def event(field):
+        return record("Event", op="string", after=["null", with_field(ID, field, ["null", "string"], default=None)])
+
+    def run(require_fields):
+        arguments = {"reader_schema": event("name") if reader_schema == "stated" else reader_schema, "follow": follow}
+        events = read(logs, registry, schema="op string, after.name string", require_fields=require_fields, **arguments)
+        names = events.select("op", name=mr.col("after.name"))
+        folder = tmp_path / str(require_fields)
+        if follow:
+            return got.start(names, folder, skip_bad=5).drain().counters
+        return names.write_jsonl(folder, executor=mr.Local(workers=1, skip_bad=5, skipped=f"{folder}.jsonl")).counters
+
+    logs.append(written(registry, event("name"), [{"op": "c", "after": {"id": 1, "name": None}}]))
+    renamed = {"op": "u", "after": {"id": 1, "title": "a"}}
+    logs.append(written(registry, event("title"), [renamed, {"op": "d", "after": None}, renamed]))
+    assert run(require_fields=False)["rows_incomplete"] == 2
+    (note,) = capfd.readouterr().err.splitlines()
+    assert "Avro messages that lack after.name are" in note and "after.title" in note
+    counters = run(require_fields=True)
+    assert counters["records_skipped"] == 2 and "rows_incomplete" not in counters
+    assert "read with null" not in capfd.readouterr().err
+
+
+def test_a_record_that_is_read_whole_keeps_its_null_defaults(logs, registry):
+    logs.append(written(registry, record(at=INNER), [{"at": {"a": 1}}]))
+    registry.register("logs-value", record(at=with_field(INNER, "b", ["null", "int"], default=None)))
+    rows = read(logs, registry).select("at", b=mr.col("at.b"))
+    assert rows.collect() == [{"at": {"a": 1, "b": None}, "b": None}]
+
+
+def test_a_default_that_is_not_null_satisfies_the_check(logs, registry):
+    logs.append(written(registry, ID, [{"id": 1}]))
+    registry.register("logs-value", ORDER)
+    assert read(logs, registry, require_fields=True).collect() == [{"id": 1, "quantity": 1}]
