@@ -41,7 +41,7 @@ begin
 end"""
 
 _REPORT = """get stacked diagnostics code = returned_sqlstate, message = message_text, detail = pg_exception_detail,
-    violated = constraint_name;
+    violated = constraint_name, violated_schema = schema_name, violated_table = table_name;
 message := left(message, 1000);
 detail := left(detail, 1000);
 return next"""
@@ -133,6 +133,7 @@ def _create_functions(statements: Statements) -> str:
     return (
         f"create function pg_temp.mrcore_apply({statements.staging}[], int, int) returns void language plpgsql "
         f"as {literal(apply)}; create function pg_temp.mrcore_search(literals bytea[]) "
-        "returns table (number int, code text, message text, detail text, violated text) language plpgsql "
+        "returns table (number int, code text, message text, detail text, violated text, violated_schema text, "
+        "violated_table text) language plpgsql "
         f"set plan_cache_mode = force_generic_plan as {literal(search)}"
     )

@@ -68,19 +68,27 @@ _REMEDIES = {
 
 
 class Refusal(NamedTuple):
-    """A server error that is not an outage. ``code`` is its SQLSTATE."""
+    """A server error that is not an outage. ``code`` is its SQLSTATE.
+
+    Attributes:
+        constraint, schema, table: the violated constraint or index, and the table that has it.
+        remedy: replaces the usual advice for the code.
+    """
 
     code: str
     message: str
     detail: str = ""
     constraint: str = ""
+    schema: str = ""
+    table: str = ""
     context: str = ""
+    remedy: str = ""
 
     def __str__(self) -> str:
         details = [one_line(text)[:300] for text in (self.detail, self.context) if text]
         description = "; ".join([one_line(self.message), *details]).removesuffix(".")
         remedy = next((text for prefix, text in _REMEDIES.items() if self.code.startswith(prefix)), "check the table")
-        return f"{shown(description)} (SQLSTATE {self.code}): {remedy}"
+        return f"{shown(description)} (SQLSTATE {self.code}): {self.remedy or remedy}"
 
 
 class Session:

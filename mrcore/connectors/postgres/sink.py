@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import functools
+
 from mrcore.base.notes import note
 from mrcore.connectors.postgres.address import one_line
 from mrcore.connectors.postgres.column_types import RowColumn
@@ -10,7 +12,15 @@ from mrcore.connectors.postgres.cursors import CURSORS, StoredCursor, lock_creat
 from mrcore.connectors.postgres.row_search import MAY_SEARCH, write_accepted_rows
 from mrcore.connectors.postgres.session import Refusal, Session
 from mrcore.connectors.postgres.statements import NULL_KEY, REPLACES, RowLayout, Statements, create_table
-from mrcore.connectors.postgres.tables import check_name, listed, literal, read_table, version_query
+from mrcore.connectors.postgres.tables import (
+    TableName,
+    check_name,
+    drop_statement,
+    listed,
+    literal,
+    read_table,
+    version_query,
+)
 from mrcore.connectors.sinks import SinkContext, SinkCursor, StreamSink
 from mrcore.engine.column_names import BOUNDS
 from mrcore.errors import Unavailable, UsageError, did_you_mean, missing_column, shown
@@ -21,7 +31,10 @@ if TYPE_CHECKING:
 
     from mrcore.connectors.epoch_rows import EpochRows
     from mrcore.connectors.postgres.address import Address
-    from mrcore.connectors.postgres.tables import Table, TableName
+    from mrcore.connectors.postgres.tables import Table
+
+_BETWEEN_ROWS = ("23503", "23505", "23P01")
+"""The SQLSTATEs of foreign-key, unique and exclusion constraints, whose violation depends on the order of keys."""
 
 
 class PostgresSink(StreamSink):
@@ -243,8 +256,13 @@ class PostgresSink(StreamSink):
             )
         if self._statements.is_direct:
             session.run(self._statements.create_staging())
+        remedy_for = functools.cache(functools.partial(_remedy_for_order, session))
         with rows.deferred_refusals():
             for index, refusal in write_accepted_rows(session, self._statements, self._text_of(rows)):
+                if self._layout.key and refusal.code in _BETWEEN_ROWS:
+                    refusal = refusal._replace(
+                        remedy=remedy_for(TableName(refusal.schema, refusal.table), refusal.constraint)
+                    )
                 reason = str(refusal)
                 if refusal.constraint == NULL_KEY:
                     reason = (
@@ -269,3 +287,17 @@ class PostgresSink(StreamSink):
         if self._session is not None:
             self._session.close()
             self._session = None
+
+
+def _remedy_for_order(session: Session, table: TableName, constraint: str) -> str:
+    """Returns the advice for an upsert or a deletion that violates a constraint between rows.
+
+    Retrying the row later in its epoch would not be enough: the change that it waits for may be in any later epoch.
+    """
+    if not (statement := drop_statement(session, table, constraint)):  # a trigger has raised the error
+        return "correct the row or change the trigger"
+    return (
+        "the row may be valid but early, because partitions and topics are read in no fixed order, and skipping it "
+        f"would lose it. If the source of the rows enforces this constraint, run: {shown(statement)}; then start "
+        "again. Otherwise correct the row"
+    )

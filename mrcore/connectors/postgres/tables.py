@@ -57,6 +57,15 @@ _VERSION = """select oid, xmin::text, row_security_active(oid), array(
     union all select xmin::text from pg_policy where polrelid = c.oid
 ) from pg_class c where oid = {oid}"""
 
+# A partition's constraint or index can be dropped only through the one that it inherits from.
+_DROP = """with recursive ancestors as (
+    select conrelid, conname, conparentid from pg_constraint where conrelid = {table} and conname = {name}
+    union all select c.conrelid, c.conname, c.conparentid from pg_constraint c join ancestors a on c.oid = a.conparentid
+)
+select format('alter table %s drop constraint %I', conrelid::regclass, conname) from ancestors where conparentid = 0
+union all select format('drop index %s', coalesce(pg_partition_root(indexrelid), indexrelid::regclass))
+from pg_index where indexrelid = {index} and not exists (select from ancestors)"""
+
 
 def quoted(name: str) -> str:
     """Returns a name as a quoted SQL identifier."""
@@ -184,6 +193,20 @@ def read_table(session: Session, name: TableName) -> Table | None:
 def version_query(name: TableName) -> str:
     """Returns a query whose result changes with the table's definition. It is cheaper than :func:`read_table`."""
     return _VERSION.format(oid=_oid_of(name))
+
+
+def drop_statement(session: Session, table: TableName, constraint: str) -> str:
+    """Returns the SQL that drops a table's constraint or unique index, or ``""`` if it has none of that name."""
+    # to_regclass() fails for a schema that the role may not use, in which another table's foreign key may be.
+    oid = (
+        "(select c.oid from pg_class c join pg_namespace n on n.oid = relnamespace where nspname = {} and relname = {})"
+    )
+    query = _DROP.format(
+        table=oid.format(literal(table.schema), literal(table.table)),
+        index=oid.format(literal(table.schema), literal(constraint)),
+        name=literal(constraint),
+    )
+    return "".join([statement for (statement,) in session.run(query)])
 
 
 def _oid_of(name: TableName) -> str:

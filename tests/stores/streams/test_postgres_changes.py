@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import json
 import random
+import re
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -287,3 +288,65 @@ def test_a_stream_continues_with_skip_bad(database, pooler_port, tmp_path, worke
 def test_an_invalid_delete_is_explained(key, delete, message):
     with pytest.raises(mr.UsageError, match=message):
         mr.from_dict({"id": [1], "v": [1], "gone": [True]}).write_postgres("", "t", key=key, delete=delete, run=False)
+
+
+PARENT_IS_3 = "alter table t add parent int generated always as (case when v = '{}' then 3 end) stored references t;"
+SPLIT = """create table t (id int primary key, v text) partition by list (id);
+    create table "T 1" partition of t default;"""
+# Each has a table with the row (2, 'a'), and two changes that are valid in this order but not in the opposite one.
+RELEASE = [(2, "b", False), (1, "a", False)]
+ORDERED_CHANGES = {
+    "constraint": (f"{TABLE} alter table t add unique (v)", RELEASE),
+    "deferred": (f"{TABLE} alter table t add unique (v) initially deferred", RELEASE),
+    "index": (f'{TABLE} create unique index "V, lower" on t (lower(v))', RELEASE),
+    "exclusion": (f"{TABLE} alter table t add exclude (v with =)", RELEASE),
+    "partition": (f'{SPLIT} alter table "T 1" add unique (v)', RELEASE),
+    "foreign key": (
+        f"{TABLE} {PARENT_IS_3.format('c')}",
+        [(3, "b", False), (1, "c", False)],
+    ),
+    "partitioned foreign key": (
+        f"{SPLIT} {PARENT_IS_3.format('c')}",
+        [(3, "b", False), (1, "c", False)],
+    ),
+    "deleted parent": (
+        f"{TABLE} {PARENT_IS_3.format('a')} insert into t values (3, 'c')",
+        [(2, "b", False), (3, None, True)],
+    ),
+}
+
+
+@pytest.mark.parametrize("kind", ORDERED_CHANGES)
+def test_the_advice_for_rows_that_are_out_of_order_gives_the_right_table(database, kind):
+    definition, (earlier, later) = ORDERED_CHANGES[kind]
+
+    def reset():
+        database.run(f"drop schema public cascade; create schema public; {definition}; insert into t values (2, 'a')")
+
+    reset()
+    with writer(database.dsn, "id", "gone") as commit:
+        assert not commit(earlier, later)
+    expected = stored(database)
+    reset()
+    with writer(database.dsn, "id", "gone") as commit:
+        (reason,) = commit(later).values()
+        assert "partitions" in reason and "pass key=" not in reason
+        database.run(re.search("run: (.*);", reason)[1])
+        assert not commit(later) and not commit(earlier)
+    assert stored(database) == expected
+
+
+def test_unique_values_are_swapped_in_one_epoch(database):
+    database.run(f"{TABLE} alter table t add unique (v); insert into t values (1, 'a'), (2, 'b')")
+    with writer(database.dsn, "id") as commit:
+        assert not commit((1, "spare"), (2, "a"), (1, "b"))
+        assert stored(database) == [(1, "b"), (2, "a")]
+        database.run("alter table t drop constraint t_v_key, add unique (v) deferrable")
+        assert not commit((1, "a"), (2, "b"))
+    assert stored(database) == [(1, "a"), (2, "b")]
+
+
+def test_appended_rows_that_repeat_a_key_are_told_to_upsert(database):
+    database.run(TABLE)
+    with writer(database.dsn) as commit:
+        assert "pass key= to upsert" in commit((1, "a"), (1, "b"))[1]
