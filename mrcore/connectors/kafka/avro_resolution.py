@@ -41,6 +41,7 @@ _KINDS_OF_DEFAULTS = {
     list: ("array",),
     dict: ("map", "record"),
 }
+_NON_FINITE = ("NaN", "Infinity", "-Infinity")
 _INSIDE_READ_COLUMN = "*"
 """The path of any value nested inside a column that is read. A value that is not read has the path None."""
 
@@ -236,12 +237,16 @@ def _defaults(schema: AvroSchema, field: Node) -> list[Any]:
 
 
 def _value_of(schema: AvroSchema, avro_type: Any, value: Any) -> Any:
-    """Converts a default value from JSON to the value that decoding it from a message would return."""
+    """Converts a default value from JSON to the value that decoding it from a message would return.
+
+    In a union, it belongs to the first branch that it matches. Registries also accept defaults that match none, such as
+    ``"1.5"`` for a double. These are converted for the first branch of their kind.
+    """
     nodes = [node for node in schema.branches(avro_type) if node["type"] in _KINDS_OF_DEFAULTS[type(value)]]
-    node = nodes[0]
+    node = next((node for node in nodes if len(nodes) > 1 and _is_default_of(schema, node, value)), nodes[0])
     match node["type"]:
         case "record":
-            field_values = {field["name"]: field["default"] for field in node["fields"] if "default" in field} | value
+            field_values = _with_field_defaults(node, value)
             return {
                 field["name"]: _value_of(schema, field["type"], field_values[field["name"]]) for field in node["fields"]
             }
@@ -254,3 +259,38 @@ def _value_of(schema: AvroSchema, avro_type: Any, value: Any) -> Any:
         case "bytes" | "fixed":
             value = value.encode("latin-1")
     return READERS[f"{node['type']}-{node['logicalType']}"](value, node, None) if "logicalType" in node else value
+
+
+def _is_default_of(schema: AvroSchema, avro_type: Any, value: Any) -> bool:
+    """Returns whether a JSON value is a valid default for a type."""
+    if not isinstance(avro_type, dict):
+        return any(_is_default_of(schema, branch, value) for branch in schema.branches(avro_type))
+    if avro_type["type"] not in _KINDS_OF_DEFAULTS[type(value)]:
+        return False
+    match avro_type["type"]:
+        case "record":
+            types = {field["name"]: field["type"] for field in avro_type["fields"]}
+            values = _with_field_defaults(avro_type, value)
+            return values.keys() == types.keys() and all(
+                _is_default_of(schema, types[name], item) for name, item in values.items()
+            )
+        case "map":
+            return all(_is_default_of(schema, avro_type["values"], item) for item in value.values())
+        case "array":
+            return all(_is_default_of(schema, avro_type["items"], item) for item in value)
+        case "int":
+            return bool(-(1 << 31) <= value < 1 << 31)
+        case "long":
+            return bool(-(1 << 63) <= value < 1 << 63)
+        case "float" | "double":
+            return not isinstance(value, str) or value in _NON_FINITE
+        case "enum":
+            return value in avro_type["symbols"]
+        case "bytes" | "fixed":
+            return all(letter <= "\xff" for letter in value) and len(value) == avro_type.get("size", len(value))
+    return True
+
+
+def _with_field_defaults(record: Node, value: dict[str, Any]) -> dict[str, Any]:
+    """Returns the default of a record, completed by the defaults of its fields."""
+    return {field["name"]: field["default"] for field in record["fields"] if "default" in field} | value

@@ -13,7 +13,7 @@ import mrcore as mr
 from mrcore.connectors.kafka.avro import AvroDecoder
 from mrcore.connectors.kafka.registry import Registry
 from mrcore.formats.message_rules import MessageRules
-from tests.stores.kafka_avro.messages import logical, record, written
+from tests.stores.kafka_avro.messages import encoded, logical, record, written
 
 pytestmark = pytest.mark.stores
 
@@ -181,3 +181,64 @@ def test_a_default_that_is_not_null_satisfies_the_check(logs, registry):
     logs.append(written(registry, ID, [{"id": 1}]))
     registry.register("logs-value", ORDER)
     assert read(logs, registry, require_fields=True).collect() == [{"id": 1, "quantity": 1}]
+
+
+BRANCHES = [
+    "null",
+    "boolean",
+    logical("int", "date"),
+    "long",
+    "double",
+    "string",
+    "bytes",
+    enum("A", "B"),
+    {"type": "fixed", "name": "Pair", "size": 2},
+    {"type": "array", "items": ["double", "string"]},
+    {"type": "map", "values": ["null", "long"]},
+    "Inner",
+    record("Wider", a="int", b="int"),
+    record("Texts", a={"type": "array", "items": "string"}),
+    record("Outer", a=[record("Leaf", b="int"), {"type": "map", "values": "string"}]),
+]
+DEFAULTS = [None, True, 1, 2**40, 0.5, "A", "xy", "1.5", "\xff", "€€", [], [1, "2", "x"], {}, {"k": None}]
+DEFAULTS += [{"a": 1}, {"a": 1, "b": 2}, {"a": ["x"]}, {"a": {"b": 1}}, {"a": {"b": "1"}}]
+
+
+@pytest.mark.parametrize("resolution", ["stated", "inferred"])
+def test_the_default_of_a_union_has_the_first_branch_that_apache_avro_accepts(registry, resolution):
+    import avro.io
+    import avro.schema
+
+    old = record(inner=INNER)
+    [message] = written(registry, old, [{"inner": {"a": 0}}])
+    decoder = AvroDecoder(Registry(registry.url))
+
+    def valid_data(branches, default):
+        """Yields each branch of a union that accepts a default, with the default as a value of that branch."""
+        for branch in branches:
+            parsed = avro.schema.parse(json.dumps(INNER if branch == "Inner" else branch))
+            datum = default
+            if parsed.type in ("bytes", "fixed") and isinstance(default, str) and "€" not in default:
+                datum = default.encode("latin-1")
+            elif parsed.type == "int" and type(default) is int and default < 2**31:
+                datum = datetime.date(1970, 1, 1) + datetime.timedelta(default)
+            if avro.io.validate(parsed, datum) and (parsed.type == "boolean") == isinstance(default, bool):
+                yield parsed, datum
+
+    count = 0
+    for branches, default in itertools.product(itertools.permutations(BRANCHES, 2), DEFAULTS):
+        for parsed, datum in itertools.islice(valid_data(branches, default), 1):
+            body = io.BytesIO(encoded(parsed.to_json(), datum))
+            expected = avro.io.DatumReader(parsed).read(avro.io.BinaryDecoder(body))
+            schema = json.dumps(with_field(old, "x", branches, default=default))
+            decode = decoder.for_columns({"x": "json"}, MessageRules(resolution=resolution, schemas=((schema,),)))
+            assert repr(decode(message).get("x")) == repr(expected), (branches, default)
+            count += 1
+    assert count > 700
+
+
+def test_a_default_that_matches_no_branch_exactly_is_still_converted(logs, registry):
+    logs.append(written(registry, ID, [{"id": 1}]))
+    schema = with_field(ID, "price", ["null", "double"], default="1.5")
+    schema = with_field(schema, "inner", ["null", with_field(INNER, "b", "int", default=2)], default={"a": 1, "c": 3})
+    assert read(logs, registry, reader_schema=schema).collect() == [{"id": 1, "price": 1.5, "inner": {"a": 1, "b": 2}}]
