@@ -102,10 +102,11 @@ class Versions(NamedTuple):
         return newest if newest >= max(self.oldest, other.oldest) else None
 
 
-SUPPORTED_VERSIONS = Versions(Version(2, 0), Version(2, 3))
+SUPPORTED_VERSIONS = Versions(Version(2, 0), Version(2, 4))
 """The versions that this release supports.
 
-Up to 1.1, messages had no timestamps. 2.1 added replicated coordinators, 2.2 spans and metrics, and 2.3 local faults.
+Up to 1.1, messages had no timestamps. 2.1 added replicated coordinators, 2.2 spans and metrics, 2.3 local faults,
+and 2.4 the heartbeats of drivers.
 """
 
 

@@ -12,7 +12,7 @@ import mrcore as mr
 from mrcore.connectors.files.cut import Cut
 from mrcore.storage.inputs.attachments import STORES_VARIABLE
 from mrcore.streaming.runner.stored import StoredStream
-from tests.compatibility import expression_cases, script_cases, store_stream_case, stream_cases
+from tests.compatibility import expression_cases, required_fields_case, script_cases, store_stream_case, stream_cases
 from tests.compatibility.archives import cases_in, releases_with, same_everywhere, unpack, write_input
 from tests.compatibility.stream_cases import ALL_CASES as CASES
 from tests.compatibility.stream_cases import SECONDS, VIEWS, events, lines, start, view_case, written_rows
@@ -152,6 +152,14 @@ def test_a_state_in_a_store_resumes_with_its_offsets_and_its_sinks_cursor(releas
     folder = unpack(release, "stream_in_store", tmp_path)
     assert store_stream_case.start(folder).drain().is_drained
     assert found_counts(folder) == expected_counts(folder)
+
+
+@pytest.mark.parametrize("release", releases_with("required_fields"))
+def test_a_replay_refuses_the_same_messages_after_require_fields_was_removed(release, tmp_path):
+    with same_everywhere(unpack(release, "required_fields", tmp_path)):
+        counters = required_fields_case.start(required_fields_case.INCOMPLETE, require_fields=False).drain().counters
+        assert (counters["records_skipped"], counters["rows_incomplete"]) == (1, 1)
+        assert required_fields_case.last_total() == 2
 
 
 @pytest.mark.parametrize("release", sorted({release for release, _ in cases_in("streams")}))

@@ -33,6 +33,7 @@ IS_FIRST_RELEASE = mr.__version__ == "0.1.0"  # which had no rows, streams, serv
 HAS_NEWER_CASES = mr.__version__ not in ("0.1.0", "0.9.0")
 HAS_CASES_OF_0_11 = HAS_NEWER_CASES and mr.__version__ != "0.10.0"
 HAS_CASES_OF_0_12 = HAS_CASES_OF_0_11 and mr.__version__ != "0.11.0"
+HAS_CASES_OF_0_13 = HAS_CASES_OF_0_12 and mr.__version__ != "0.12.0"
 KILLER = """
 import os, re, signal, sys, time
 
@@ -239,6 +240,19 @@ def stream_in_store(folder):
         path.write_text(json.dumps(lease))
 
 
+def required_fields(folder):
+    """A stream that was killed before its first checkpoint, and has skipped a message that lacks a field."""
+    from tests.compatibility import required_fields_case as case
+
+    with tempfile.TemporaryDirectory() as running, _entered(running):
+        stream = case.start(case.INCOMPLETE, case.COMPLETE, require_fields=True)
+        while not case.Chain(".").rows():
+            time.sleep(0.01)
+        time.sleep(0.3)
+        shutil.copytree(running, folder, ignore=SOCKETS, dirs_exist_ok=True)
+        stream.stop()
+
+
 def stream_on_servers(folder):
     """A stream from Kafka to Kafka and PostgreSQL, killed when both sinks have epochs behind its snapshot."""
     from tests.compatibility import server_case, stream_cases
@@ -429,6 +443,8 @@ def main():
         kinds += [stream_in_store, typed_keys, stream_on_servers, partial_epochs, kafka_datasets, expression_streams]
     if HAS_CASES_OF_0_12:
         kinds += [counted_ones, job_in_store, tasks_in_store]
+    if HAS_CASES_OF_0_13:
+        kinds += [required_fields]
     os.umask(0o022)
     if "surface" in sys.argv[1:] or not sys.argv[1:]:
         found = surface.describe()

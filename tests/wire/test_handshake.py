@@ -292,7 +292,7 @@ def test_a_peer_whose_messages_have_no_stamps_is_refused():
     old = versions((1, 1), (1, 1))
     worker, coordinator = converse(a_side(Role.WORKER, versions=old), a_side(Role.COORDINATOR))
     said = str(coordinator[-1].error)
-    assert "worker worker-1 speaks version 1.1 of the protocol, but this coordinator speaks 2.0 to 2.3: " in said
+    assert "worker worker-1 speaks version 1.1 of the protocol, but this coordinator speaks 2.0 to 2.4: " in said
     assert "install the newer release of mrcore where the worker runs" in str(worker[-1].error)
 
 

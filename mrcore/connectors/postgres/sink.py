@@ -299,5 +299,5 @@ def _remedy_for_order(session: Session, table: TableName, constraint: str) -> st
     return (
         "the row may be valid but early, because partitions and topics are read in no fixed order, and skipping it "
         f"would lose it. If the source of the rows enforces this constraint, run: {shown(statement)}; then start "
-        "again. Otherwise correct the row"
+        "again. Only otherwise is the row itself wrong, and should be corrected or skipped"
     )

@@ -50,8 +50,8 @@ if TYPE_CHECKING:
 
     from mrcore.storage.journals.journal_file import Position
 
-READABLE = (1, 2, 3, 4, 5, 6, 7, 8)
-VERSION = 8
+READABLE = (1, 2, 3, 4, 5, 6, 7, 8, 9)
+VERSION = 9
 """The format version of ``program.json`` and the journal's records.
 
 :mod:`mrcore.streaming.conversion` reads earlier versions. A resumed state is converted to this version, after which
