@@ -112,12 +112,13 @@ class Outages:
         until_s = time.monotonic() + min(patience_s, self._timeout_s)
         pause_s = FIRST_PAUSE_S
         while True:
+            attempted_s = time.monotonic()
             try:
                 result = self.watched(name, "answer", call)
             except Unavailable as error:
                 if self.has_given_up or time.monotonic() >= until_s:
                     raise
-                self.record_failure(name, error)
+                self.record_failure(name, error, attempted_s)
             else:
                 self.record_success(name)
                 return result
@@ -126,12 +127,16 @@ class Outages:
             time.sleep(pause_s)
             pause_s = min(2 * pause_s, PAUSE_MAX_S)
 
-    def record_failure(self, name: str, error: MrcoreError) -> None:
-        """Records a failed attempt, and periodically notifies the user while the outage lasts."""
+    def record_failure(self, name: str, error: MrcoreError, attempted_s: float = math.inf) -> None:
+        """Records a failed attempt, and periodically notifies the user while the outage lasts.
+
+        Args:
+            attempted_s: when the attempt began. A silent server has been unavailable since then.
+        """
         now_s = time.monotonic()
         with self._lock:
             self.current = self.current | {name: str(error)}
-            began_s = self._began_s.setdefault(name, now_s)
+            began_s = self._began_s.setdefault(name, min(attempted_s, now_s))
         if now_s - began_s < NOTE_AFTER_S:
             return
         if now_s - self._noted_s.get(name, -math.inf) >= NOTE_EVERY_S:

@@ -36,7 +36,7 @@ def view_of(server: ClusterServer, log: SeenLog | None) -> View:
     workers = [
         SeenWorker(
             worker.name,
-            worker.host,
+            worker.host or "unknown",  # only the log knows a worker that has not registered with this coordinator
             "evicted" if worker.name in evicted else TABLE.states[worker.state],
             worker.slots,
             len(worker.attempts),

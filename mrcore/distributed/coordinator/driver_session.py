@@ -60,6 +60,7 @@ class DriverSession:
         is_detached: whether the job is detached, and so waits for a driver indefinitely.
         is_leaving: whether the driver is waiting for all of the job's attempts to stop.
         is_over: whether the driver has ended the job.
+        sends_heartbeats: whether the driver has sent one, which those of earlier releases do not.
         offset: how far the driver's clock is ahead of the coordinator's.
     """
 
@@ -76,6 +77,7 @@ class DriverSession:
         self._build = ""
         self.is_leaving = False
         self.is_over = False
+        self.sends_heartbeats = False
         self._requested_outputs: dict[AttemptId, None] = {}  # outputs whose location the driver is waiting for
         self._pending_submissions: dict[str, _PendingSubmission] = {}  # the latest submission of each step
         self._submissions = 0
@@ -211,6 +213,7 @@ class DriverSession:
                     lambda log: self._server.datasets.ask(message, self.queue_message)
                 )
             case AskView(is_heartbeat=True):
+                self.sends_heartbeats = True
                 self.queue_message(wire.DriverHeard())
             case AskView():
                 self._server.backend.confirm_leadership(

@@ -44,6 +44,7 @@ from mrcore.executors.coordinator.replicated_log import DeposedError
 from mrcore.executors.coordinator.settings import Settings
 from mrcore.scheduler.config import SchedulerConfig
 from mrcore.scheduler.records import AttemptCommitted, DriverLeft
+from mrcore.scheduler.worker import LOST
 from mrcore.wire import driver_messages as driver_wire
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
 from mrcore.wire.greetings import Role
@@ -59,6 +60,7 @@ if TYPE_CHECKING:
     from mrcore.net.addresses import Address
     from mrcore.net.greeting import AuthenticatedConnection
     from mrcore.net.tokens import TokenSource
+    from mrcore.scheduler.worker import Worker
 
 TICK_S = 0.25
 DRIVER_TIMEOUT_S = 600.0
@@ -68,6 +70,8 @@ REFUSAL_S = 90.0
 
 A refused worker that is still running retries twice in that time.
 """
+SILENT_WORKER_S = 5.0
+"""Drivers are told of a worker that has been silent for this long, which is half of its lease."""
 SLOW_LOG_S = 3.0
 """Drivers are told of a write to the log that takes this long.
 
@@ -167,7 +171,9 @@ class ClusterServer:
         self._waits = StepWaits(
             self._why_waiting,
             lambda step, reason: self.notify_driver(step, driver_wire.JobWaits(step, clipped(reason, TEXT_MAX))),
+            self._fault_behind,
         )
+        self._silent_workers: list[Worker] = []
         for job in self._ledger.jobs.values():
             if not job.outcome:
                 self._pin_blobs(job.name, job.payload)
@@ -346,7 +352,7 @@ class ClusterServer:
             for driver_session in list(self.driver_sessions.values()):
                 with contained(self, f"job {driver_session.job}", functools.partial(self._remove_job, driver_session)):
                     self._tick_driver_session(driver_session, now)
-            self._report_waits(now, now_ns)
+            self._report_waits(now)
         elif not self.coordinator.scheduler.next_retry_delay_s(now_ns, TICK_S):
             self.coordinator.tick(now_ns)
         self._flush(now_ns)
@@ -356,13 +362,32 @@ class ClusterServer:
                     driver_session.send_deferred_replies()
             driver_session.flush()
 
-    def _report_waits(self, now: float, now_ns: int) -> None:
+    def _report_waits(self, now: float) -> None:
         """Tells drivers why their steps make no progress."""
+        silent = {name for name, end in self.worker_connections.items() if end.silent_s >= SILENT_WORKER_S}
+        workers = self.coordinator.scheduler.workers() if silent else ()
+        self._silent_workers = [worker for worker in workers if worker.name in silent and worker.state != LOST]
         steps = [name for name, step in self._ledger.jobs.items() if not step.outcome]
         steps += [step for driver_session in self.driver_sessions.values() for step in driver_session.pending_steps]
-        is_log_slow = self._journal.is_writing and now_ns - self._written_ns >= SLOW_LOG_S * 1e9
-        stall = "a write to the coordinator's log has not finished: check the disk of each coordinator"
-        self._waits.check_steps(dict.fromkeys(steps), now, stall if is_log_slow else "")
+        self._waits.check_steps(dict.fromkeys(steps), now)
+
+    def _fault_behind(self, step: str) -> str:
+        """Describes a stalled log, or a silent worker that has tasks or outputs of a step's job. Else returns ""."""
+        if self._journal.is_writing and self.time.monotonic_ns() - self._written_ns >= SLOW_LOG_S * 1e9:
+            return "a write to the coordinator's log has not finished: check the disk of each coordinator"
+        job = job_of_step(step)
+        driver_session = self.driver_sessions.get(job)
+        # PBFT replicas replay the requests of earlier releases' drivers, and must give them the same replies.
+        if driver_session is None or not driver_session.sends_heartbeats:
+            return ""
+        for worker in self._silent_workers:
+            has_tasks = any(job_of_step(attempt.job) == job for attempt in worker.attempts)
+            if has_tasks or any(self._ledger.is_holder(worker.name, name) for name in self.steps_of(job)):
+                return (
+                    f"worker {worker.name} has not answered for {SILENT_WORKER_S:g} s: if its lease expires, other "
+                    "workers repeat its work"
+                )
+        return ""
 
     def _why_waiting(self, step: str) -> str:
         driver_session = self.driver_sessions.get(job_of_step(step))

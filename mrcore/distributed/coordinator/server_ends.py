@@ -72,7 +72,12 @@ class WorkerEnd:
     @property
     def is_alive(self) -> bool:
         """Whether the connection is open and the worker has sent data recently."""
-        return self._session.open and self._server.time.monotonic() - self._last_received < WORKER_ALIVE_S
+        return self._session.open and self.silent_s < WORKER_ALIVE_S
+
+    @property
+    def silent_s(self) -> float:
+        """The time since the worker has last sent data."""
+        return self._server.time.monotonic() - self._last_received
 
     @property
     def stamp(self) -> int:

@@ -28,35 +28,39 @@ class StepWaits:
     Args:
         wait_reason: returns the reason why a step is waiting, or "" if it is not.
         report: reports a step and its reason to the driver. The reason is "" when the step resumes.
+        fault: like ``wait_reason``, for a fault that has lasted some seconds already, and so is reported at once.
     """
 
-    def __init__(self, wait_reason: Callable[[str], str], report: Callable[[str, str], None]) -> None:
+    def __init__(
+        self,
+        wait_reason: Callable[[str], str],
+        report: Callable[[str, str], None],
+        fault: Callable[[str], str] = lambda step: "",
+    ) -> None:
+        self._fault = fault
         self._waiting_reason = wait_reason
         self._report = report
         self._waits: dict[str, _Wait] = {}
         self._next_check = 0.0
 
-    def check_steps(self, steps: Iterable[str], now: float, common_reason: str = "") -> None:
-        """Checks the given steps for stalls, at most once a second.
-
-        Args:
-            common_reason: a fault that holds up all steps. It is reported without a delay.
-        """
+    def check_steps(self, steps: Iterable[str], now: float) -> None:
+        """Checks the given steps for stalls, at most once a second."""
         if now >= self._next_check:
             self._next_check = now + STALL_CHECK_INTERVAL_S
             previous_waits = self._waits
             self._waits = {}
             for step in steps:
-                self._check_step(step, previous_waits.get(step) or _Wait(now, ""), now, common_reason)
+                self._check_step(step, previous_waits.get(step) or _Wait(now, ""), now)
 
     def forget(self, step: str) -> None:
         """Resets the tracking of a step, because a new driver may have resubmitted it."""
         self._waits.pop(step, None)
 
-    def _check_step(self, step: str, wait: _Wait, now: float, common_reason: str) -> None:
+    def _check_step(self, step: str, wait: _Wait, now: float) -> None:
         """Notifies the driver if the step has resumed, or has waited long enough for an unreported reason."""
-        reason = common_reason or self._waiting_reason(step)
-        is_due = common_reason or not reason or now - wait.since >= STALL_REPORT_DELAY_S
+        fault = self._fault(step)
+        reason = fault or self._waiting_reason(step)
+        is_due = fault or not reason or now - wait.since >= STALL_REPORT_DELAY_S
         if reason != wait.reported_reason and is_due:
             self._report(step, reason)
             wait = wait._replace(reported_reason=reason)

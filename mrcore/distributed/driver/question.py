@@ -55,6 +55,7 @@ def ask(
     last_error = silence or MrcoreError("the coordinator does not answer: see its log")
     silence = last_error
     deadline = time.monotonic() + (connect_s or CONNECT_S)
+    last_deadline = deadline + 2 * answer_s  # each new connection restarts the timeout, but they may all break
     note_at = time.monotonic() + NOTE_S
     wait_reason = "the coordinator to answer"
     try:
@@ -76,7 +77,7 @@ def ask(
             elif isinstance(reply, wire.JobOpened):
                 last_error = silence
                 wait_reason = awaited
-                deadline = time.monotonic() + answer_s
+                deadline = min(time.monotonic() + answer_s, last_deadline)
         raise last_error
     finally:
         asker.close()

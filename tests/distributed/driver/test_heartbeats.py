@@ -10,19 +10,20 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from mrcore.distributed.coordinator import server, step_waits
+from mrcore.distributed.coordinator import driver_session, server, step_waits
 from mrcore.distributed.driver import driver_link, question, worker_wait
 from mrcore.distributed.driver.driver_job import Cluster
 from mrcore.distributed.driver.driver_link import MISSED_HEARTBEATS_MAX, DriverLink, link_to_leader
 from mrcore.distributed.driver.question import ask
-from mrcore.errors import WorkerLostError
-from mrcore.executors.base import Watcher
+from mrcore.errors import JobCancelledError, MrcoreError, WorkerLostError
+from mrcore.executors.base import Step, Watcher
 from mrcore.executors.job_events import Noted
 from mrcore.net import dialler, redialler
 from mrcore.net.addresses import Address
 from mrcore.net.greeting import AuthenticatedConnection
 from mrcore.net.process_clock import process_clock
 from mrcore.plan.options import ClusterPlace
+from mrcore.testing.executor_work import Work
 from mrcore.wire.driver_messages import FROM_DRIVER, TO_DRIVER, DriverHeard, JobOpened, OpenJob
 from mrcore.wire.leader_redirect import LedBy
 from mrcore.wire.stamped_frames import StampedFrames
@@ -196,3 +197,40 @@ def test_a_job_says_that_it_waits_for_copies_of_its_files(cluster, tmp_path, mon
     monkeypatch.setattr(cluster.server.backend, "replicate_blobs", replicate)
     run_job(cluster, tmp_path / "job", watcher)
     assert watcher.is_logged.is_set()
+
+
+def test_a_job_names_a_silent_worker_that_it_depends_on(cluster, tmp_path, monkeypatch):
+    monkeypatch.setattr(server, "SILENT_WORKER_S", 0)  # which holds for any worker
+    monkeypatch.setattr(driver_link, "DRIVER_HEARTBEAT_S", 0.1)
+    monkeypatch.setattr(driver_link, "MISSED_HEARTBEATS_MAX", 10**6)
+    wait_for(lambda: cluster.server.worker_connections)
+    (name,) = cluster.server.worker_connections
+
+    class Stopping(Releasing):
+        def check(self):
+            if self.is_logged.is_set():
+                raise JobCancelledError("named")
+
+    work = Work(tmp_path / "job")
+    watcher = Stopping(f"the job waits: worker {name} has not answered for ")
+    with pytest.raises(JobCancelledError, match="named"), cluster.executor(work.folder) as executor:
+        list(executor.run(Step("map", [work.endless_spec(0)], None), watcher))
+
+
+def test_the_status_lists_a_worker_that_has_not_returned_to_a_restarted_coordinator(cluster, tmp_path):
+    work = Work(tmp_path / "job")
+    with cluster.executor(work.folder) as executor:
+        list(executor.run(work.count_step(2)._replace(merge=None, stays=True)))
+        cluster.server.close()
+        cluster.close_workers()
+        cluster.workers = []
+        cluster.start_server()
+        view = ask(Cluster(link_to_leader(cluster.addresses, cluster.tokens), None), AskView(), View, 300)
+    assert [(worker.host, worker.addresses) for worker in view.workers] == [("unknown", ())]
+
+
+def test_a_request_ends_although_the_coordinator_disconnects_instead_of_each_answer(cluster, monkeypatch):
+    monkeypatch.setattr(driver_session, "view_of", lambda server, log: View(("not a worker",), ()))
+    connection = Cluster(link_to_leader(cluster.addresses, cluster.tokens), None)
+    with pytest.raises(MrcoreError, match="the coordinator does not answer: see its log"):
+        ask(connection, AskView(), View, 1, connect_s=1)
