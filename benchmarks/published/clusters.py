@@ -48,6 +48,7 @@ TABLES: dict[str, list[Row]] = {
     ],
     "coordinators": [
         Figure("pause of a job when the leader is killed", REPLICAS, "failover", "Raft {raft_s}, PBFT {pbft_s}"),
+        Figure("the same, when it is frozen", REPLICAS, "freeze", "Raft {raft_s}, PBFT {pbft_s}"),
         Figure(
             "scheduler, a million tasks on 10,000 simulated workers",
             SCHEDULER,

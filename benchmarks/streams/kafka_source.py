@@ -149,6 +149,8 @@ def _values_of(row: dict[str, object]) -> tuple[object, ...]:
 def time_case(case: str, options: argparse.Namespace, topics: Topics, scratch: Path) -> dict[str, list[Run]]:
     """Returns the runs of each program."""
     programs = {"mrcore": Program(sys.executable, "kafka_source_mrcore.py", case)}
+    if options.before:
+        programs["before"] = Program(options.before, "kafka_source_mrcore.py", case)
     if case != "totals":
         name, loop_case = ("a bare loop with fastavro", "loop-avro") if case == "avro" else ("a bare loop", "loop")
         settings = _consumer_settings(topics, scratch / f"settings-{case}")
@@ -186,6 +188,7 @@ def main() -> None:
     parser.add_argument("--peer-messages", type=positive, default=200_000, help="for Bytewax and Quix Streams")
     parser.add_argument("--bytewax", type=absolute, metavar="PYTHON", help="an interpreter that has bytewax[kafka]")
     parser.add_argument("--quix", type=absolute, metavar="PYTHON", help="an interpreter that has quixstreams")
+    parser.add_argument("--before", type=absolute, metavar="PYTHON", help="with another release of mrcore")
     options = parser.parse_args()
     if min(options.messages, options.avro_messages, options.peer_messages) <= STARTUP_MESSAGES:
         parser.error(f"start-up is timed on {STARTUP_MESSAGES} messages: ask for more than that")
