@@ -2,8 +2,8 @@
 """Times a job with three coordinators that use Raft and with four that use PBFT, beside one coordinator.
 
 Each task keeps a processor busy for 50 ms. Two workers and all coordinators share this machine, and each run has a new
-cluster. After that job, the leader is frozen during a second one, and killed during a third. ``freeze`` and
-``failover`` are the longest time from then on in which no task starts.
+cluster. ``freeze`` and ``failover`` are the longest time in which no task starts, after the leader has been frozen or
+killed during a shorter job.
 
 Run: benchmarks/cluster/bench_replicas.py --tasks 400
 """
@@ -70,10 +70,10 @@ def time_job(log: str | None, tasks: int, scratch: Path) -> Run:
     with tempfile.TemporaryDirectory(dir=scratch) as name, local_cluster(scratch, log) as cluster:
         job = Job(Path(name, "timed"), tasks, cluster)
         run = {"seconds": timed(job.command, scratch, job.check)["seconds"]}
-        if log is not None:
-            for fault, number in FAULTS.items():
-                cluster.wait_until_healthy()
-                run[fault] = _longest_pause_s(Path(name, fault), cluster, number)
+    if log is not None:
+        for fault, fault_signal in FAULTS.items():
+            with tempfile.TemporaryDirectory(dir=scratch) as name, local_cluster(scratch, log) as cluster:
+                run[fault] = _longest_pause_s(Path(name, fault), cluster, fault_signal)
     return run
 
 
