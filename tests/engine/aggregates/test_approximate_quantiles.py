@@ -41,13 +41,14 @@ INTS = st.integers(-(1 << 63), (1 << 63) - 1)
 
 def is_near(found, exact):
     """Whether an estimate keeps what the documentation promises."""
-    if exact != exact or abs(exact) == math.inf or exact == 0:
+    if exact != exact or abs(exact) == math.inf:
         return repr(found) == repr(float(exact))
     return abs(Fraction(found) - Fraction(exact)) <= abs(Fraction(exact)) / 128
 
 
 @settings(max_examples=500, deadline=None, database=None, derandomize=True)
 @given(st.one_of(st.floats(allow_nan=False), INTS), st.one_of(st.floats(allow_nan=False), INTS))
+@example(-0.0, 0.0)  # both zeros are one bucket
 @example(1 + 2**-7, 1 + 2**-7 + 2**-52)
 @example((1 << 62) + (1 << 55), (1 << 62) + (1 << 55) + 1)
 def test_buckets_are_near_and_keep_the_order_of_values(a, b):

@@ -187,7 +187,7 @@ def test_a_narrower_input_would_read_files_again_and_is_refused(folder):
         start("logs/a.log", upgrade=True).wait()
 
 
-def test_a_version_3_state_resumes_as_version_8(folder):
+def test_a_version_3_state_resumes_as_version_9(folder):
     run(folder, "logs/a.log", 2, crash)
     program = folder / "state" / "program.json"
     found = json.loads(program.read_text())
@@ -203,7 +203,7 @@ def test_a_version_3_state_resumes_as_version_8(folder):
     write(folder / "logs" / "b.log", 3)
     stream.drain()
     found = json.loads(program.read_text())
-    assert (ids(folder), found["version"], found["began"]) == ([1, 2, 3], 8, 3)
+    assert (ids(folder), found["version"], found["began"]) == ([1, 2, 3], 9, 3)
 
 
 def test_invalid_utf8_in_a_state_is_reported_as_corruption(folder):
