@@ -269,10 +269,10 @@ def _is_default_of(schema: AvroSchema, avro_type: Any, value: Any) -> bool:
         return False
     match avro_type["type"]:
         case "record":
-            types = {field["name"]: field["type"] for field in avro_type["fields"]}
-            values = _with_field_defaults(avro_type, value)
-            return values.keys() == types.keys() and all(
-                _is_default_of(schema, types[name], item) for name, item in values.items()
+            values = _with_field_defaults(avro_type, value)  # extra keys are ignored, as they are outside a union
+            return all(
+                field["name"] in values and _is_default_of(schema, field["type"], values[field["name"]])
+                for field in avro_type["fields"]
             )
         case "map":
             return all(_is_default_of(schema, avro_type["values"], item) for item in value.values())

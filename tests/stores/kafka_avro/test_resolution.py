@@ -222,6 +222,8 @@ def test_the_default_of_a_union_has_the_first_branch_that_apache_avro_accepts(re
                 datum = default.encode("latin-1")
             elif parsed.type == "int" and type(default) is int and default < 2**31:
                 datum = datetime.date(1970, 1, 1) + datetime.timedelta(default)
+            elif parsed.type == "record" and isinstance(default, dict):  # extra keys are ignored, as in any record
+                datum = {name: value for name, value in default.items() if name in parsed.fields_dict}
             if avro.io.validate(parsed, datum) and (parsed.type == "boolean") == isinstance(default, bool):
                 yield parsed, datum
 
