@@ -9,7 +9,7 @@ PAGES: dict[str, dict[str, How]] = {
     "docs/guides/logs.md": {},
     "docs/guides/windows.md": {},
     "docs/guides/streams.md": {},
-    "docs/guides/pipelines.md": {f"# {name}": How("save", name) for name in ("carts.py", "heartbeats.py")},
+    "docs/guides/pipelines.md": {"# carts.py": How("save", "carts.py")},
     "docs/guides/views.md": {},
     "docs/guides/connectors.md": {
         f"# {name}": How("save", name) for name in ("logs.py", "ledger.py", "test_connectors.py")
