@@ -222,9 +222,7 @@ def test_the_examples_of_each_page_run_as_printed(tmp_path, page):
     reader = Reader(tmp_path)
     printed = ""
     used = set()
-    if page.startswith("docs/examples"):
-        shutil.copy(EXAMPLES / "wordcount.py", reader.here)
-    elif page == "README.md":
+    if page == "README.md":
         shutil.copy(ROOT / "LICENSE", reader.here)
     for block in blocks(page):
         how = how_of(page, block)
