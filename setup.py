@@ -39,6 +39,13 @@ ONLY_GLUE = {  # these hand each batch to csrc, and have no loop over its rows
 }  # fmt: skip
 # These passes take a sixth of the time of -O2 on Cython's C, and jobs run as many instructions without them.
 PASSES_LEFT_OUT = ("-fno-gcse", "-fno-schedule-insns2", "-fno-expensive-optimizations")
+
+# Three other ways to shorten the build were rejected:
+# - Compiling the loops that call user functions at -O1 with inlining would shorten it by 4%, but Python jobs would
+#   execute 1 to 2% more instructions.
+# - Precompiling Python.h would save about 2%, but would have to be done for each optimization level.
+# - Raw pointers in place of memoryviews would lose their run-time checks, and save little because of SHARED below.
+
 # Intel's processors from Skylake to Cascade Lake decode a loop again in each round if a jump touches a 32-byte boundary
 # (the JCC erratum). GNU as pads such jumps since 2.34, on x86 only.
 OPTIONAL_FLAGS = ("-Wa,-mbranches-within-32B-boundaries",)

@@ -183,6 +183,12 @@ class ModelLaw(Law):
         """Called after all of the scheduler's actions for an event have been processed."""
 
 
+# Three alternatives to a reference model were rejected:
+# - Comparing the scheduler with a second implementation would mean making every change twice, possibly with the same
+#   mistake.
+# - Checking the scheduler's state against a replay of its own journal proves little, because a bug would produce the
+#   same wrong state both times.
+# - Writing one invariant for each known defect would miss similar defects.
 class Model(SimulationObserver):
     """Tracks the state that the scheduler should have, independently of the scheduler's own data structures.
 
