@@ -5,7 +5,6 @@ from tests.docs.blocks.how import NOT, How
 PAGES: dict[str, dict[str, How]] = {
     "docs/internals/architecture.md": {},
     "docs/internals/testing.md": {
-        "pytest -q": How(NOT, "runs these tests"),
         "coverage run": How(NOT, "runs these tests"),
     },
     "docs/internals/scheduler.md": {
