@@ -32,8 +32,7 @@ import tempfile
 from pathlib import Path
 from typing import NamedTuple
 
-from mrcore.config import MIB
-
+from mrcore.base.config import MIB
 from mrcore.bench.comparison import compare_outputs
 from mrcore.bench.fingerprint import fingerprint_of
 from mrcore.bench.measure import environment, files_in, interleaved, measure, prepare, tail_of

@@ -30,7 +30,7 @@ CASES = {  # the arguments of Python, in which LARGE and SMALL stand for the inp
     "ten-jobs/numpy-module": (HERE / "small_jobs.py", "10", "SMALL", "with_numpy"),
     "one-job/script": (HERE / "small_jobs.py", "1", "SMALL"),
     "one-job/module": (HERE / "small_jobs.py", "1", "SMALL", "plain"),
-    "one-job/job-file": (*RUN, HERE.parent / "peers" / "python_wordcount.py", "SMALL"),
+    "one-job/job-file": (*RUN, HERE.parent / "peers" / "python_jobs" / "mrcore_wordcount.py", "SMALL"),
 }
 
 

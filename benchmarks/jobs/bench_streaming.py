@@ -28,8 +28,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import xxhash
-from mrcore.config import MIB
 
+from mrcore.base.config import MIB
 from mrcore.bench.measure import Usage, environment, interleaved, measure, prepare, tail_of
 
 HERE = Path(__file__).resolve().parent

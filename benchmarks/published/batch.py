@@ -63,12 +63,12 @@ LANGUAGE_MODEL = Resource("language-model", _fetch_language_model, "lid.176.ftz"
 
 
 def against(job: str, peers: str, pairs: int, *more: str, name: str = "", memory: str = "") -> Measurement:
-    """Returns a job of ``peers/run.py``, which tries all formulations of the peers."""
+    """Returns a job of ``peers/compare.py``, which tries all formulations of the peers."""
     words = [job, "--corpora", CORPORA, "--peers", peers, "--pairs", str(pairs), *more]
     if "--touch" not in more:
         words += ["--touch", "3"]
     programs = {"GNU sort": ["sort", "--version"]} if "gnu" in peers else {}
-    return Measurement(name or job, "peers/run.py", words, {"MEMORY": memory} if memory else {}, programs)
+    return Measurement(name or job, "peers/compare.py", words, {"MEMORY": memory} if memory else {}, programs)
 
 
 def against_fastest(job: str, peers: str = ENGINES, pairs: int = 5) -> Measurement:
@@ -140,7 +140,7 @@ STREAMING = Measurement(
     ["--hadoop", HADOOP],
     programs={"Hadoop": ["find", HADOOP, "-name", "hadoop-streaming-*.jar", "-printf", "%f"]},
 )
-SCALING = Measurement("scaling", "peers/scaling.py", ["zipf", "sort", "groups", "--touch", "4"])
+SCALING = Measurement("scaling", "jobs/bench_scaling.py", ["zipf", "sort", "groups", "--touch", "4"])
 _SERIAL_JOBS = {
     "zipf": "word count",
     "gzip": "word count, 64 `.jsonl.gz` files",
@@ -158,8 +158,10 @@ _SERIAL_DOCUMENT_JOBS = {
 }
 _SERIAL_SHARE = "{serial_percent} % of {cpu_s} is serial; the driver takes {driver_percent} %"
 _MANY_WORKERS = ["--mib", "3815", "--workers", "64", "--runs", "1", "--touch", "6"]
-SERIAL = Measurement("serial-share", "peers/scaling.py", [*_SERIAL_JOBS, *_MANY_WORKERS])
-SERIAL_DOCUMENTS = Measurement("serial-share-documents", "peers/scaling.py", [*_SERIAL_DOCUMENT_JOBS, *_MANY_WORKERS])
+SERIAL = Measurement("serial-share", "jobs/bench_scaling.py", [*_SERIAL_JOBS, *_MANY_WORKERS])
+SERIAL_DOCUMENTS = Measurement(
+    "serial-share-documents", "jobs/bench_scaling.py", [*_SERIAL_DOCUMENT_JOBS, *_MANY_WORKERS]
+)
 METHODS = Measurement("methods", "tables/bench_tables.py")
 FRAMES = Measurement("frames", "tables/bench_frames.py")
 

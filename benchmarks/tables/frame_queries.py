@@ -8,9 +8,9 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "peers"))
+sys.path.append(str(Path(__file__).resolve().parents[2]))
 
-from started import descendants_cpu_s
+from benchmarks.peers.query_suites.warm_process import descendants_cpu_s
 
 QUERIES: dict[str, Callable[[Any, Any], Any]] = {
     "join1": lambda read, col: read("x").join(read("small"), on="id1"),

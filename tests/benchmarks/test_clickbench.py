@@ -25,11 +25,11 @@ def test_all_engines_agree(tmp_path, monkeypatch):
     polars = pytest.importorskip("polars")
     pytest.importorskip("numpy")
     pytest.importorskip("pyarrow")
-    monkeypatch.syspath_prepend(str(BENCHMARKS / "peers"))
+    monkeypatch.syspath_prepend(str(BENCHMARKS / "peers" / "query_suites"))
     path = tmp_path / "hits.parquet"
     subprocess.run([sys.executable, "-P", BENCHMARKS / "corpora" / "hits.py", str(ROWS), path], check=True)
     sql, of_polars, of_mrcore = [
-        importlib.import_module(f"questions.clickbench_{engine}").QUESTIONS for engine in ("sql", "polars", "mrcore")
+        importlib.import_module(f"queries.clickbench.{engine}").QUESTIONS for engine in ("sql", "polars", "mrcore")
     ]
     connection = duckdb.connect()
     connection.execute(f"create view hits as from '{path}'")

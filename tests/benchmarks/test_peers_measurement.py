@@ -26,8 +26,8 @@ def programs(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("programs")
     flags = ["-std=gnu23", "-D_GNU_SOURCE", "-O2", "-I", ROOT / "csrc"]
     for sources in (
-        [PEERS / "sum_lines.c", ROOT / "csrc" / "base" / "mr_hash.c"],
-        [PEERS / "check_groups.c"],
+        [PEERS / "answer_checks" / "sum_lines.c", ROOT / "csrc" / "base" / "mr_hash.c"],
+        [PEERS / "answer_checks" / "check_groups.c"],
         [ROOT / "benchmarks" / "corpora" / "rows.c"],
     ):
         subprocess.run([compiler, *flags, "-o", folder / sources[0].stem, *sources], check=True)
@@ -158,7 +158,7 @@ def test_without_peers_nothing_is_timed_and_install_advice_is_printed(tmp_path: 
     (tmp_path / "python").write_text("#!/bin/sh\nexit 1\n")
     (tmp_path / "python").chmod(0o755)
     wanted = ["--corpora", tmp_path, "--peers", "chdb,polars", "--peer-python", tmp_path / "python"]
-    command = [sys.executable, PEERS / "run.py", "zipf-1g", "--mrcore", "true", *wanted]
+    command = [sys.executable, PEERS / "compare.py", "zipf-1g", "--mrcore", "true", *wanted]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout) == (2, "")
     assert "chdb (pip install '.[bench]' in the clone); polars (pip install '.[bench]' in the clone)" in done.stderr
@@ -168,7 +168,8 @@ def test_without_peers_nothing_is_timed_and_install_advice_is_printed(tmp_path: 
 
 @pytest.mark.slow
 def test_scaling_reports_the_tasks_and_the_share_of_the_driver(tmp_path: Path) -> None:
-    command = [sys.executable, PEERS / "scaling.py", "distinct", "--mib", "24", "--workers", "2", "--runs", "1"]
+    script = ROOT / "benchmarks" / "jobs" / "bench_scaling.py"
+    command = [sys.executable, script, "distinct", "--mib", "24", "--workers", "2", "--runs", "1"]
     done = subprocess.run([*command, "--work", tmp_path], capture_output=True, text=True, check=True)
     name, mib, workers, phases, _, cpu_s, driver_cpu_s, *_ = done.stdout.splitlines()[-1].strip("| ").split(" | ")
     assert (name, mib, workers) == ("distinct", "24", "2")

@@ -31,7 +31,7 @@ ROWS = 3000
 SETS = {
     "db_benchmark": plain_answers.DB_BENCHMARK,
     "pagerank": plain_answers.PAGERANK,
-    "rows": plain_answers.ROWS,
+    "mixed": plain_answers.ROWS,
 }
 EACH = [(name, question) for name, questions in SETS.items() for question in questions]
 
@@ -40,7 +40,8 @@ Row = dict[str, Any]
 
 @pytest.fixture(autouse=True)
 def peers(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.syspath_prepend(str(PEERS))
+    monkeypatch.syspath_prepend(str(PEERS / "query_suites"))
+    monkeypatch.setattr(sys, "path", [*sys.path, str(ROOT)])  # last, so that an installed mrcore wins
 
 
 @pytest.fixture(scope="module")
@@ -128,7 +129,7 @@ def test_mrcore_answers_as_plain_python_does(
         path = path_of(folder, name)
         return mr.read_csv(path) if path.endswith(".csv") else mr.read_parquet(path)
 
-    answer = importlib.import_module(f"questions.{chosen}_mrcore").QUESTIONS[question](read)
+    answer = importlib.import_module(f"queries.{chosen}.mrcore").QUESTIONS[question](read)
     check([tuple(row.values()) for row in answer.collect(mr.Inline())], SETS[chosen][question](tables))
 
 
@@ -140,7 +141,7 @@ def test_duckdb_answers_as_plain_python_does(
     connection = pytest.importorskip("duckdb").connect()
     for name in tables:
         connection.execute(f"create view {name} as from '{path_of(folder, name)}'")
-    asked = importlib.import_module(f"questions.{chosen}_sql").QUESTIONS[question]
+    asked = importlib.import_module(f"queries.{chosen}.sql").QUESTIONS[question]
     for statement in [asked] if isinstance(asked, str) else asked:
         connection.execute(statement)
     check(connection.fetchall(), SETS[chosen][question](tables))
@@ -156,7 +157,7 @@ def test_polars_answers_as_plain_python_does(
         path = path_of(folder, name)
         return polars.scan_csv(path) if path.endswith(".csv") else polars.scan_parquet(path)
 
-    answer = importlib.import_module(f"questions.{chosen}_polars").QUESTIONS[question](read)
+    answer = importlib.import_module(f"queries.{chosen}.polars").QUESTIONS[question](read)
     check(answer.collect().rows(), SETS[chosen][question](tables))
 
 
@@ -168,8 +169,8 @@ def test_tpch_has_the_answers_of_duckdb(folder: Path, engine: str, spelling: str
     scan = library.read_parquet if library is mr else library.scan_parquet
     for path in folder.glob("*.parquet"):
         connection.execute(f"create view {path.stem} as from '{path}'")
-    questions = importlib.import_module(f"questions.{spelling}_{engine}").QUESTIONS
-    for question, sql in importlib.import_module("questions.tpch_sql").QUESTIONS.items():
+    questions = importlib.import_module(f"queries.{spelling}.{engine}").QUESTIONS
+    for question, sql in importlib.import_module("queries.tpch.sql").QUESTIONS.items():
         answer = questions[question](lambda name: scan(folder / f"{name}.parquet")).collect()
         rows = [tuple(row.values()) for row in answer] if library is mr else answer.rows()
         check(rows, connection.execute(sql).fetchall())
@@ -179,7 +180,9 @@ def test_tpch_has_the_answers_of_duckdb(folder: Path, engine: str, spelling: str
 def test_a_suite_compares_answers_and_names_what_is_not_there_yet(
     folder: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    bench, measure, suite = (importlib.import_module(name) for name in ("bench", "measure", "suite"))
+    bench = importlib.import_module("benchmarks.peers.harness.session")
+    measure = importlib.import_module("benchmarks.peers.harness.paired_runs")
+    suite = importlib.import_module("benchmarks.peers.query_suites.comparison")
     questions = [suite.Question("q1", "sums", 1), suite.Question("j2", "a join", "all"), suite.Question("q99", "no", 1)]
     options = argparse.Namespace(alone=True, questions=[], pairs=1, started=1)
     options.mrcore_python = sys.executable
@@ -212,11 +215,13 @@ COMPARED: list[tuple[str, str, Callable[[list[str]], list[str]]]] = [
 @pytest.mark.slow
 @pytest.mark.parametrize(("said", "keys", "change"), COMPARED)
 def test_other_rows_are_refused(tmp_path: Path, said: str, keys: str, change: Callable[[list[str]], list[str]]) -> None:
-    measure = importlib.import_module("measure")
+    measure = importlib.import_module("benchmarks.peers.harness.paired_runs")
     rows = [f'"name{number}",{number * 10**9},{number / 8}' for number in range(10)]
     for name, lines in (("right.csv", rows), ("found.csv", change(rows))):
         (tmp_path / name).write_text("\n".join(["a,b,c", *lines, ""]))
-    measure.compile_c(tmp_path / "compare_rows", PEERS / "compare_rows.c", ROOT / "csrc" / "base" / "mr_hash.c")
+    measure.compile_c(
+        tmp_path / "compare_rows", measure.ANSWER_CHECKS / "compare_rows.c", ROOT / "csrc" / "base" / "mr_hash.c"
+    )
     command = [tmp_path / "compare_rows", keys, "0", "0", tmp_path / "right.csv", tmp_path / "found.csv"]
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == bool(said)

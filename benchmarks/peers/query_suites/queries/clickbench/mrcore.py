@@ -1,0 +1,8 @@
+"""The queries derived from ClickBench in mrcore."""
+
+from queries.clickbench.frames import questions_in
+
+import mrcore
+
+QUESTIONS = questions_in(mrcore)
+SINGLE = tuple(QUESTIONS)  # the answers are sorted, so each is one file, as for the peers

@@ -1,8 +1,0 @@
-"""The queries derived from ClickBench in mrcore."""
-
-from questions.clickbench_frames import questions_in
-
-import mrcore
-
-QUESTIONS = questions_in(mrcore)
-SINGLE = tuple(QUESTIONS)  # the answers are sorted, so each is one file, as for the peers
