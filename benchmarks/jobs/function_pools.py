@@ -67,7 +67,7 @@ def main(job: str, formulation: str) -> None:
     paths = sorted(Path("../documents" if job == "column" else "../text").iterdir())
     shares = [paths[first::PROCESSES] for first in range(PROCESSES)]
     totals = Counter[str]()
-    with multiprocessing.Pool(PROCESSES) as pool:
+    with multiprocessing.get_context("fork").Pool(PROCESSES) as pool:  # starts faster than the default
         for counts in pool.imap_unordered(functools.partial(count_words, job, formulation), shares):
             totals.update(counts)
     lines = "".join([f"{word}\t{count}\n" for word, count in totals.items()])

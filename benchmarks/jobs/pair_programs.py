@@ -101,7 +101,7 @@ def with_python(job: str, workers: int) -> None:
 def with_multiprocessing(job: str, workers: int) -> None:
     import multiprocessing
 
-    with multiprocessing.Pool(workers) as pool:
+    with multiprocessing.get_context("fork").Pool(workers) as pool:  # starts faster than the default
         results = list(itertools.chain(*pool.map(functools.partial(on_slice, job, workers), range(workers))))
     if job == "sort":
         write(sorted(results, key=amount))  # which merges the sorted runs, faster than heapq.merge

@@ -148,6 +148,7 @@ def play(formulations: dict[str, dict[str, Callable[[str, str, int], None]]], ab
     if sys.argv[1:] == ["--version"]:
         print(f"Python {platform.python_version()}, {about}")
         return
+    multiprocessing.set_start_method("fork")  # starts faster than the default, and workers inherit the next line
     gc.disable()  # nothing here refers to itself, and looking for such objects takes a part of the time
     job, formulation, source, target, workers = sys.argv[1:]
     formulations[job][formulation](source, target, int(workers))
