@@ -1,12 +1,13 @@
-"""A race: one task, ours against every peer.
+"""Finds the fastest peer for a task in trial runs, and times it against mrcore.
 
 Every formulation of every peer runs once, and the promising ones once more; each peer's fastest is then timed against
-ours in pairs. A formulation that --peers names goes straight to the pairs. No ratio is printed when an answer differs
-from another.
+ours in pairs. A trial run is stopped once it is too slow to be promising. A formulation that --peers names goes
+straight to the pairs. No ratio is printed when an answer differs from another.
 """
 
+import math
 import statistics
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from benchmarks.peers.answer_checks.readers import Answer
 from benchmarks.peers.harness.paired_runs import Run, Subject, SubjectError
@@ -14,6 +15,8 @@ from benchmarks.peers.harness.session import Bench, Comparison, Corpus, comparis
 from benchmarks.peers.job_commands import Ours, Peer, Task
 
 THREADS = 2  # of the peers; mrcore has as many workers in its commands
+TRIAL_FACTOR_MIN = 1.5  # of the best peer's time
+TRIAL_LIMIT_MIN_S = 10  # so that the small variant of a job checks the answer of every formulation
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +71,8 @@ class Race:
             right = []
             for subject in peer.subjects(self.task, bench.options.peer_python, corpus.path, THREADS).values():
                 try:
-                    first[subject.name] = bench.laboratory.run(subject)
+                    trial = replace(bench.laboratory, timeout_s=trial_limit_s(bench, first))
+                    first[subject.name] = trial.run(subject)
                     if is_promising(bench, first[subject.name], first):
                         again = bench.laboratory.run(subject)
                         first[subject.name] = min(first[subject.name], again, key=lambda run: run.seconds)
@@ -86,9 +90,18 @@ class Race:
 
 def is_promising(bench: Bench, run: Run, first: dict[str, Run]) -> bool:
     """Whether a peer's run is near enough to the best peer's so far."""
-    theirs = [other.seconds for name, other in first.items() if not name.startswith("mrcore")]
-    limit: float = bench.options.pair_below * min(theirs)
+    limit: float = bench.options.pair_below * best_peer_s(first)
     return run.seconds <= limit
+
+
+def trial_limit_s(bench: Bench, first: dict[str, Run]) -> float:
+    """When the next trial run is stopped. A longer one would not be promising, so the same peers go on to the pairs."""
+    factor: float = max(bench.options.pair_below, TRIAL_FACTOR_MIN)
+    return min(bench.laboratory.timeout_s, max(factor * best_peer_s(first), TRIAL_LIMIT_MIN_S))
+
+
+def best_peer_s(first: dict[str, Run]) -> float:
+    return min((run.seconds for name, run in first.items() if not name.startswith("mrcore")), default=math.inf)
 
 
 def print_first(bench: Bench, name: str, first: dict[str, Run], corpus: Corpus) -> None:
