@@ -41,7 +41,9 @@ POOLS: dict[str, Callable[[str], list[str]]] = {
     "untranslated": folded_words,
     "findall": WORD_RE.findall,
     "column": words_of_documents,
+    "json-words": words_of_documents,
 }
+DOCUMENT_JOBS = ("column", "json-words")
 FORMULATIONS: dict[str, Callable[[TextIO], Iterable[str]]] = {"lines": iter, "blocks": blocks}
 
 
@@ -52,7 +54,7 @@ def count_words(job: str, formulation: str, paths: Sequence[Path]) -> Counter[st
         with (gzip.open if path.suffix == ".gz" else open)(path, "rt", encoding="utf-8") as file:
             for text in FORMULATIONS[formulation](file):
                 counts.update(words_of(text))
-    return in_lower_case(counts) if job in ("findall", "column") else counts
+    return in_lower_case(counts) if job in ("findall", *DOCUMENT_JOBS) else counts
 
 
 def in_lower_case(counts: Counter[str]) -> Counter[str]:
@@ -64,7 +66,7 @@ def in_lower_case(counts: Counter[str]) -> Counter[str]:
 
 
 def main(job: str, formulation: str) -> None:
-    paths = sorted(Path("../documents" if job == "column" else "../text").iterdir())
+    paths = sorted(Path("../documents" if job in DOCUMENT_JOBS else "../text").iterdir())
     shares = [paths[first::PROCESSES] for first in range(PROCESSES)]
     totals = Counter[str]()
     with multiprocessing.get_context("fork").Pool(PROCESSES) as pool:  # starts faster than the default

@@ -132,6 +132,14 @@ MAPPERS = Measurement(
     "jobs/bench_functions.py",
     ["--text", TRANSLATIONS / "manuals/txt", "--cases", "findall", "column", "--rounds", "5"],
 )
+JSON_MAPPER = Measurement(
+    "json-mapper",
+    "jobs/bench_functions.py",
+    [
+        *("--text", TRANSLATIONS / "manuals/txt", "--documents", TRANSLATIONS / "manuals/jsonl"),
+        *("--cases", "json-words", "--rounds", "5"),
+    ],
+)
 LOG = Measurement("log", "jobs/bench_log.py")
 PAIRS = Measurement("pairs", "jobs/bench_pairs.py", ["--mib", "32", "--libraries", "mrcore", "multiprocessing"])
 STREAMING = Measurement(
