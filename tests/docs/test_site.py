@@ -70,6 +70,13 @@ ANSWERS = {
     "kafk": "guides/kafka",  # unfinished
     "parqet": "guides/parquet",  # misspelled
 }
+PLACES = {  # the first hits, each with its section
+    "count lines": ["guides/cookbook.html#count-lines"],
+    "uniq -c": ["guides/cookbook.html#count-how-often-each-line-occurs"],
+    "tar.gz": ["guides/cookbook.html#read-a-tar-or-targz-archive"],
+    "substring": ["guides/corpus.html#repeated-substrings", "reference/python/expr-str.html#lengths-and-substrings"],
+    "mac": ["getting-started.html#on-macos-or-windows"],
+}
 
 
 class QuietHandler(SimpleHTTPRequestHandler):
@@ -152,6 +159,14 @@ def test_the_first_hit_answers_the_question(page, site_url):
     page.goto(f"{site_url}reference/formats/journal.html")
     first_hits = {question: ask(page, question)[:1] for question in ANSWERS}
     assert first_hits == {question: [f"{site_url}{answer}.html"] for question, answer in ANSWERS.items()}
+
+
+@pytest.mark.parametrize(("question", "places"), PLACES.items(), ids=PLACES)
+def test_a_short_search_leads_to_its_section(page, site_url, question, places):
+    page.goto(site_url)
+    ask(page, question)
+    hits = page.locator(".search-results a:visible").evaluate_all("links => links.map(link => link.href)")
+    assert hits[: len(places)] == [f"{site_url}{place}" for place in places]
 
 
 @pytest.mark.parametrize("question", ["how do I?", "zzyzzx", "<zzimg zzsrc=((("])

@@ -76,7 +76,7 @@ globalThis.ranking = (() => {
     configure configuration setting option | quantile percentile
     tail follow | change modify update upgrade | compress compression zip gzip | secure security | date timestamp
     concatenate concat union | maximum max limit | ignore skip | version release | delimiter separator
-    stop cancel | dataframe frame | map mapper | reduce reducer
+    stop cancel | dataframe frame | map mapper | reduce reducer | mac macos macbook
     monitor monitoring observability | compare comparison versus vs | log logging | install installation setup
   `;
 
