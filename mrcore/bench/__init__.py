@@ -3,10 +3,10 @@
 A *peer* is another program that does the same job, for comparison. Start with ``sweep``, which runs a benchmark;
 ``function`` is its entry point for a Python job.
 
-- Input: ``corpus``, ``uncompressed``.
+- Input: ``options``, ``corpus``, ``uncompressed``.
 - One run: ``trial``, ``peer``, ``measure``, ``supervisor``, ``footprint``.
-- Analysis: ``fingerprint``, ``comparison``, ``conclusions``.
-- Reports: ``report``, ``machine``, ``table``, ``page``, ``plots``.
+- Analysis: ``fingerprint``, ``comparison``, ``conclusions``, ``baseline``.
+- Reports: ``report``, ``report_files``, ``machine``, ``table``, ``markdown``, ``page``, ``plots``.
 
 This package measures processes from outside. :mod:`mrcore.telemetry` exports the metrics and traces that they record
 themselves.

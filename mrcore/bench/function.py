@@ -13,8 +13,10 @@ import msgspec
 
 from mrcore.base.notes import note
 from mrcore.bench.corpus import Corpus
+from mrcore.bench.options import checked_options
 from mrcore.bench.report import Setting
-from mrcore.bench.sweep import checked_options, run_sweep
+from mrcore.bench.sweep import Benchmark
+from mrcore.bench.trial import Job
 from mrcore.errors import SerializationError, shown
 from mrcore.formats.discovery.paths import copied_paths
 from mrcore.kernels.system.process import memfd_create
@@ -52,6 +54,8 @@ def bench_function(
     peers: Mapping[str, str] | None = None,
     baseline: str | os.PathLike[str] | None = None,
     overwrite: bool = False,
+    tolerance: str | None = None,
+    require_same_output: bool = False,
 ) -> dict[str, Any]:
     """Times ``job(output_dir, workers, memory)``, and writes the reports into the directory ``path``.
 
@@ -62,9 +66,18 @@ def bench_function(
 
     Raises:
         SerializationError: the job cannot be pickled.
-        MrcoreError: a run failed, the input changed, or an argument is unusable.
+        MrcoreError: the input changed, an argument is unusable, or a run failed. A failed run is raised after the
+            other settings have been measured and saved.
     """
-    options = checked_options(_as_list(workers), _as_list(memory), (), _as_list(cache), repeat)
+    options = checked_options(
+        _as_list(workers),
+        _as_list(memory),
+        (),
+        _as_list(cache),
+        repeat,
+        tolerance=tolerance,
+        require_same_output=require_same_output,
+    )
     with open(memfd_create("mrcore-bench"), "wb") as pickled:
         try:
             cloudpickle.dump(job, pickled)
@@ -76,8 +89,8 @@ def bench_function(
             request = f"/proc/{os.getpid()}/fd/{pickled.fileno()}", (output, setting.workers, setting.memory), sys.path
             return [sys.executable, "-P", "-c", _PROGRAM, json.dumps(request, default=str)]
 
-        report = run_sweep(
-            {shown(name): command},
+        benchmark = Benchmark(
+            [Job(shown(name), command)],
             peers or {},
             Corpus(copied_paths(inputs)),
             options,
@@ -87,8 +100,12 @@ def bench_function(
             tmp=None,
             progress=note,
         )
-    for text in (*report.warnings, *report.failures):
+        benchmark.run()
+    report = benchmark.report()
+    for text in (*report.warnings, *benchmark.failed_checks()):
         note(text)
+    if benchmark.errors:
+        raise benchmark.errors[0]
     return dict(msgspec.to_builtins(report))
 
 

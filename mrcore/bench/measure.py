@@ -112,8 +112,8 @@ def interleaved(items: Sequence[T], rounds: int) -> Iterator[T]:
         yield from reversed(items) if index % 2 else items
 
 
-def tail_of(errors: Path) -> str:
+def tail_of(errors: Path, size: int = _ERROR_BYTES) -> str:
     """Returns the end of a failed command's standard error."""
     with errors.open("rb") as file:
-        file.seek(max(0, errors.stat().st_size - _ERROR_BYTES))
+        file.seek(max(0, errors.stat().st_size - size))
         return file.read().decode(errors="replace").strip()

@@ -10,12 +10,37 @@ from html import escape
 from msgspec.structs import replace
 
 from mrcore.base.config import show_size
-from mrcore.bench.plots import bar_plot, colours_of, definitions, legend, line_plot, page_head
-from mrcore.bench.report import Report, Result, Spread, number
-from mrcore.bench.table import by_job, label_of, table_of
+from mrcore.bench.plots import bar_plot, colours_of, definitions, legend, line_plot, page_head, stacked_bars
+from mrcore.bench.report import MEASURES, Measure, Report, Result, Spread, number
+from mrcore.bench.table import Table, change_of, label_of, sections_of, tables_of
 
 _PATHS_SHOWN = 3
 _OUTSIDE = "start-up and exit"
+_BASELINE = "baseline"
+# In a narrow window, each row of a table becomes a list of its titles and cells, so that nothing scrolls sideways.
+_STYLE = """\
+h2 + h2 { margin-top: 0 }
+td.failed { color: #d1503c; font-weight: bold }
+tr > * + * { white-space: normal; overflow-wrap: normal }
+.plots:has(> :nth-child(4)) { grid-template-columns: repeat(auto-fit, minmax(min(26rem, 100%), 1fr)) }
+.changes tr > :nth-child(2) { text-align: left }
+td:last-child { font-family: inherit }
+@media (max-width: 74rem) {
+  .runs thead, .runs td:empty { display: none }
+  .runs, .runs tbody { display: block }
+  .runs tr { display: grid; grid-template-columns: repeat(auto-fill, minmax(15rem, 1fr)); gap: 0 1.5rem }
+  .runs td { display: flex; justify-content: space-between; gap: 1rem }
+  .runs td:first-child { grid-column: 1 / -1; margin-top: 1rem; font-weight: bold }
+  .runs td + td::before { content: attr(data-title); opacity: .75 }
+}
+@media (max-width: 40rem) {
+  .changes, .changes thead, .changes tbody { display: block }
+  .changes tr { display: grid; grid-template-columns: 1fr 1fr 1fr 1fr; border-bottom: 1px solid var(--line) }
+  .changes :is(td, th) { border: 0; padding: .3rem .2rem }
+  .changes tr > :is(:first-child, :nth-child(6)) { grid-column: 1 / -1; font-weight: bold }
+  .changes th:is(:first-child, :nth-child(6)), .changes td:is(:first-child, :nth-child(6)):empty { display: none }
+}
+"""
 # Axis -> (plot title, x-axis title, function from a result to its x position and tick label).
 _AXES: dict[str, tuple[str, str, Callable[[Result], tuple[float, str]]]] = {
     "workers": (
@@ -49,19 +74,58 @@ def page_of(report: Report) -> str:
         "Started": report.started,
         "Figures": f"median (range) of {repeat} interleaved runs" if repeat > 1 else "one run of each setting",
     }
-    parts = [page_head("mrcore benchmark"), definitions(facts)]
+    parts = [page_head("mrcore benchmark", _STYLE), definitions(facts)]
     for kind, texts in ("failure", report.failures), ("warning", report.warnings):
         parts += [f'<p class="{kind}"><b>{kind.title()}:</b> {escape(text)}</p>' for text in texts]
-    for job, results in by_job(report).items():
-        parts.append(f"<h2>{escape(job)}</h2>")
-        colours = colours_of(map(_program, results))
-        rows = "".join(_sweeps(results, colours)), _peers(results, colours) + _stages(results)
-        parts += [*[f'<div class="plots">{row}</div>' for row in rows if row], _table(results)]
-    return "\n".join([*parts, "</html>\n"])
+    for headings, results in sections_of(report):
+        parts += [f"<h2>{escape(heading)}</h2>" for heading in headings]
+        measured = [result for result in results if result.runs]
+        colours = colours_of(map(_program, measured))
+        runs_table, *baseline_tables = tables_of(results, repeat)
+        parts.append(_plots(_against_baseline(measured, colours)))
+        parts += [_table(table, "changes") for table in baseline_tables]
+        if any(not result.setting.peer for result in measured):
+            parts.append(_plots("".join(_sweeps(measured, colours))))
+            parts.append(_plots(_side_by_side(measured, colours)))
+            parts.append(_plots(_stages(measured)))
+        parts.append(_table(_with_digests(runs_table, results), "runs"))
+    return "\n".join([*filter(None, parts), "</html>\n"])
 
 
 def _program(result: Result) -> str:
-    return f"{result.setting.peer} (peer)" if result.setting.peer else "mrcore"
+    return f"{result.setting.peer} (peer)" if result.setting.peer else result.setting.program()
+
+
+def _plots(figures: str) -> str:
+    return f'<div class="plots">{figures}</div>' if figures else ""
+
+
+def _against_baseline(results: list[Result], colours: dict[str, str]) -> str:
+    """Returns a bar chart for each measure, with the baseline's value above today's, or "" without a baseline."""
+    figures = []
+    for measure in MEASURES:
+        bars = []
+        for result in results:
+            if result.baseline is None:
+                continue
+            before = result.summary[measure.baseline_key]
+            now = result.summary[measure.key]
+            verdict = "FAILED" if measure.name in result.baseline.regressions else ""
+            label = ", ".join(filter(None, ["now", change_of(before.median, now.median), verdict]))
+            bars.append((f"{label_of(result)}: baseline", _BASELINE, before))
+            bars.append((label, _program(result), now))
+        if bars:
+            figures.append(_measure_figure(measure, "against the baseline", bars, colours))
+    return "".join(figures)
+
+
+def _measure_figure(
+    measure: Measure, subtitle: str, bars: list[tuple[str, str, Spread]], colours: dict[str, str]
+) -> str:
+    """Returns a bar chart of one measure. Each bar has a label, the name of its colour, and its values."""
+    sized = [(label, {name: spread.median}, measure.show(spread)) for label, name, spread in bars]
+    plot = stacked_bars(sized, colours, lambda value: measure.show(Spread.of([value])))
+    return _figure(measure.title[0].upper() + measure.title[1:], f"{subtitle}; shorter is better", plot)
 
 
 def _results_along_axes(results: list[Result], *free: str) -> list[Result]:
@@ -89,22 +153,24 @@ def _sweeps(results: list[Result], colours: dict[str, str]) -> Iterator[str]:
         for result in axis_results:
             series.setdefault(_program(result), []).append((position_of(result)[0], result.summary[metric]))
         if axis == "workers":
-            workers_min, speed = series["mrcore"][0]
+            workers_min, speed = next(iter(series.values()))[0]
             series["ideal scaling"] = [(count, Spread.of([speed.median * count / workers_min])) for count in ticks]
         fixed_flags = replace(axis_results[0].setting, **{axis: 1 if axis == "fraction" else None}).flags()
         plot = line_plot(series, colours, ticks, x_title, y_title)
         yield _figure(title, f"with {fixed_flags or 'the default budget'}", plot)
 
 
-def _peers(results: list[Result], colours: dict[str, str]) -> str:
-    """Returns bar charts of the wall time and CPU time of mrcore and its peers, or "" without peers."""
+def _side_by_side(results: list[Result], colours: dict[str, str]) -> str:
+    """Returns a bar chart for each measure of all jobs and peers, or "" if there is only one program."""
     if len(colours) < 2:
         return ""
     figures = []
-    for title, metric, clock in ("Peers", "seconds", "wall time"), ("Peers by CPU time", "cpu_s", "all processes"):
-        times = [(result, result.summary[metric]) for result in _results_along_axes(results, "workers")]
-        bars = [(label_of(result), {_program(result): time.median}, time) for result, time in times]
-        figures.append(_figure(title, f"{clock}; shorter is faster", bar_plot(bars, colours)))
+    for measure in MEASURES:
+        bars = [
+            (label_of(result), _program(result), result.summary[measure.key])
+            for result in _results_along_axes(results, "workers")
+        ]
+        figures.append(_measure_figure(measure, "side by side", bars, colours))
     return "".join(figures)
 
 
@@ -118,7 +184,7 @@ def _stages(results: list[Result]) -> str:
     for result in mrcore_results:
         segments = {name: statistics.median(run.stages.get(name, 0) for run in result.runs) for name in colours}
         segments[_OUTSIDE] = max(0, result.summary["seconds"].median - sum(segments.values()))
-        bars.append((result.setting.flags(), segments, result.summary["seconds"]))
+        bars.append((label_of(result), segments, result.summary["seconds"]))
     return _figure("Time by stage", "wall time", bar_plot(bars, colours) + legend([*colours, _OUTSIDE], colours))
 
 
@@ -126,11 +192,21 @@ def _figure(title: str, subtitle: str, plot: str) -> str:
     return f"<figure><figcaption><b>{title}</b><small>{escape(subtitle)}</small></figcaption>{plot}</figure>"
 
 
-def _table(results: list[Result]) -> str:
-    """Returns the results as an HTML table, with the output digest of each setting in the last column."""
-    titles, rows = table_of(results)
-    lines = ["".join(f"<th>{title}</th>" for title in (*titles, "output digest"))]
-    for row, result in zip(rows, results, strict=True):
-        digest, *others = {run.digest for run in result.runs}
-        lines.append("".join(f"<td>{escape(cell)}</td>" for cell in (*row, "varies" if others else digest)))
-    return f'<div class="table" tabindex="0"><table>{"".join(f"<tr>{line}</tr>" for line in lines)}</table></div>'
+def _with_digests(table: Table, results: list[Result]) -> Table:
+    """Returns the table of the results with the digest of each output in a last column."""
+    digests = [{run.digest for run in result.runs} for result in results]
+    cells = ["varies" if len(distinct) > 1 else "".join(distinct) for distinct in digests]
+    return Table([*table.titles, "output digest"], [[*row, cell] for row, cell in zip(table.rows, cells, strict=True)])
+
+
+def _table(table: Table, css_class: str) -> str:
+    """Returns a table as HTML. Each cell carries its column's title, which the style of a narrow window shows."""
+
+    def cell_of(title: str, text: str) -> str:
+        marking = ' class="failed"' if title in ("status", "verdict") and text.startswith("FAILED") else ""
+        return f'<td data-title="{escape(title)}"{marking}>{escape(text)}</td>'
+
+    head = "".join(f"<th>{escape(title)}</th>" for title in table.titles)
+    body = "".join(f"<tr>{''.join(map(cell_of, table.titles, row, strict=True))}</tr>" for row in table.rows)
+    content = f"<thead><tr>{head}</tr></thead><tbody>{body}</tbody>"
+    return f'<div class="table" tabindex="0"><table class="{css_class}">{content}</table></div>'

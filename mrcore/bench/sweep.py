@@ -1,4 +1,4 @@
-"""Runs a benchmark: every job and peer at every point of the sweep, interleaved. Writes its reports."""
+"""Runs a benchmark: every job and peer at every point of the sweep, interleaved."""
 
 from __future__ import annotations
 
@@ -10,128 +10,162 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import product
 from pathlib import Path
 
-import msgspec
-
 from mrcore import resources
-from mrcore.base.config import parse_size
 from mrcore.base.urls import refuse_url
 from mrcore.bench import machine
+from mrcore.bench.baseline import baselines_of
 from mrcore.bench.comparison import Outputs
-from mrcore.bench.conclusions import check_baseline, conclude
+from mrcore.bench.conclusions import concluded
 from mrcore.bench.corpus import Content, Corpus, content_of
-from mrcore.bench.measure import interleaved, prepare, touchable
-from mrcore.bench.page import page_of
+from mrcore.bench.measure import interleaved, prepare
 from mrcore.bench.peer import placeholders
 from mrcore.bench.report import CorpusFacts, Options, Report, Result, Setting, read_report
-from mrcore.bench.trial import Job, Trial
+from mrcore.bench.report_files import NAMES, ReportFiles
+from mrcore.bench.trial import FailedRunError, Job, Trial
+from mrcore.bench.uncompressed import contains
 from mrcore.errors import OutputExistsError, UsageError, shown
 from mrcore.formats.discovery.inputs import check_unchanged
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.removal import remove_tree
-from mrcore.storage.filesystem.small_files import replace_file
 from mrcore.version import __version__
 
-_FILES = ("bench.json", "bench.html")
 
-
-def checked_options(
-    workers: Sequence[int],
-    memory: Sequence[int | str],
-    fraction: Sequence[float],
-    cache: Sequence[str],
-    repeat: int,
-    touch: str = "0",
-) -> Options:
-    """Validates and returns the options, with each sweep sorted and defaults for empty ones. Raises UsageError."""
-    budgets = sorted({parse_size(str(size)) for size in memory})
-    for name, invalid_values, remedy in (
-        (
-            "workers",
-            [count for count in workers if not isinstance(count, int) or count < 1],
-            "whole numbers of 1 or more",
-        ),
-        ("memory", [budget for budget in budgets if not budget], "sizes such as 256MiB"),
-        ("fraction", [share for share in fraction if not 0 < share <= 1], "numbers above 0 and up to 1"),
-        ("cache", [mode for mode in cache if mode not in ("warm", "cold")], "warm or cold"),
-        ("repeat", [repeat] if not isinstance(repeat, int) or repeat < 1 else [], "a whole number of 1 or more"),
-    ):
-        if invalid_values:
-            raise UsageError(f"invalid {name}: {invalid_values[0]!r}: write {remedy}")
-    return Options(
-        sorted({*workers}) or [resources.cores()],
-        [*budgets] or [None],
-        sorted({*fraction}) or [1.0],
-        sorted({*cache}) or ["warm"],
-        repeat,
-        touchable(parse_size(touch)),
-    )
-
-
-def run_sweep(
-    jobs: Mapping[str, Job],
-    peers: Mapping[str, str],
-    corpus: Corpus,
-    options: Options,
-    *,
-    output: str | None,
-    overwrite: bool,
-    baseline: str | None,
-    tmp: str | None,
-    progress: Callable[[str], None],
-    warnings: Sequence[str] = (),
-) -> Report:
-    """Runs the benchmark and returns its report, which is also written to the directory ``output``.
+class Benchmark:
+    """A benchmark whose measurements so far can be read at any time, also after :meth:`run` has raised.
 
     Args:
-        jobs, peers: by name. Peers are shell commands, and need a single job.
+        jobs: if any has a name, the others and the peers are compared with the first.
+        peers: shell commands by name.
+        output: the directory in which the report is saved after every run.
         baseline: the path of an earlier report.
         warnings: warnings about the jobs, to include in the report.
 
+    Attributes:
+        errors: those of the jobs and peers that have failed, in the order of their failures.
+
     Raises:
-        MrcoreError: a run failed, the input changed, or an argument is unusable.
+        MrcoreError: an argument is unusable.
     """
-    tmp = tmp or tempfile.gettempdir()
-    _check_folder("the temporary directory", tmp, corpus)
-    if output is not None:
-        _check_folder("the report directory", output, corpus)
-        if not overwrite and any(os.path.lexists(Path(output, name)) for name in _FILES):
-            raise OutputExistsError(f"a report exists: {shown(output)}: name another directory, or set --overwrite")
-    baseline_report = None if baseline is None else read_report(baseline)
-    progress("reading the corpus")
-    content = content_of(corpus.files)
-    report = _empty_report(corpus, content, options)
-    report.warnings += warnings
-    with writing(os.fsencode(tmp)), tempfile.TemporaryDirectory(prefix="mrcore-bench-", dir=tmp) as name:
-        work_dir = Path(name).absolute()
-        trials = list(_trials(jobs, peers, _fractions(corpus, content, options.fraction, work_dir), options))
+
+    def __init__(
+        self,
+        jobs: Sequence[Job],
+        peers: Mapping[str, str],
+        corpus: Corpus,
+        options: Options,
+        *,
+        output: str | None,
+        overwrite: bool,
+        baseline: str | None,
+        tmp: str | None,
+        progress: Callable[[str], None],
+        warnings: Sequence[str] = (),
+    ) -> None:
+        self._compares_jobs = len(jobs) > 1 and any(job.name for job in jobs)
+        if (options.tolerance or options.require_same_output) and baseline is None and not self._compares_jobs:
+            raise UsageError(
+                "a tolerance or a required output needs a baseline to compare with: add --baseline FILE (baseline=)"
+            )
+        self._tmp = tmp or tempfile.gettempdir()
+        _check_folder("the temporary directory", self._tmp, corpus)
+        self._files = None
+        if output is not None:
+            _check_folder("the report directory", output, corpus)
+            self._files = ReportFiles(output, overwrite=overwrite, baseline=baseline)
+        self._baseline = None if baseline is None else (read_report(baseline), baseline)
+        self._jobs = jobs
+        self._peers = peers
+        self._corpus = corpus
+        self._progress = progress
+        progress("reading the corpus")
+        self._content = content_of(corpus.files)
+        self._measured = _empty_report(corpus, self._content, options)
+        self._measured.warnings += warnings
+        self._outputs = Outputs()
+        self._baselines: dict[Setting, Result] | None = None
+        self.errors: list[FailedRunError] = []
+
+    def run(self) -> None:
+        """Measures every setting in every round. A setting whose program fails is left out of the later rounds.
+
+        Raises:
+            MrcoreError: the input changed, an argument is unusable, or the report cannot be saved.
+        """
+        with (
+            writing(os.fsencode(self._tmp)),
+            tempfile.TemporaryDirectory(prefix="mrcore-bench-", dir=self._tmp) as name,
+        ):
+            work_dir = Path(name).absolute()
+            trials = self._plan(work_dir)
+            repeat = self._measured.options.repeat
+            for count, index in enumerate(interleaved(range(len(trials)), repeat), 1):
+                result = self._measured.results[index]
+                if result.failure is None:
+                    self._progress(f"run {count} of {len(trials) * repeat}: {result.setting}")
+                    self._run_trial(trials[index], result, work_dir)
+
+    def report(self) -> Report:
+        """Returns the report of the runs so far."""
+        return concluded(self._measured, self._outputs, self._baselines)
+
+    def failed_checks(self) -> list[str]:
+        """Returns the report's failures, without those that :attr:`errors` describes."""
+        return self.report().failures[len(self.errors) :]
+
+    def saved_paths(self) -> list[str]:
+        """Returns the paths of the report's JSON file and page, or an empty list if none has been written."""
+        return [] if self._files is None else self._files.saved
+
+    def _plan(self, work_dir: Path) -> list[Trial]:
+        """Returns the trials of one round, and gives each an empty result. Raises UsageError if one cannot run."""
+        report = self._measured
+        inputs = _fractions(self._corpus, self._content, report.options.fraction, work_dir)
+        trials = list(_trials(self._jobs, self._peers, inputs, report.options))
         for trial in trials:
             trial.command(work_dir)  # refuses a bad command before the first run
-            report.results.append(Result(trial.setting, trial.content.size, [], {}, trial.uncompressed_bytes))
-        if baseline_report is not None:
-            check_baseline(report, baseline_report, str(baseline))
+        if self._baseline is not None:
+            jobs = {trial.setting: trial.program for trial in trials if isinstance(trial.program, Job)}
+            self._baselines = baselines_of(report, jobs, *self._baseline)
         cold_files = [trial.corpus.files[0] for trial in trials if trial.setting.cache == "cold" and trial.corpus.files]
         if any(resources.file_system_type(str(path)) in ("tmpfs", "ramfs") for path in cold_files):
             report.warnings.append(
                 "the cold-cache runs were not cold, because their input is on an in-memory file system: put the "
                 "input on a disk"
             )
-        outputs = Outputs()
-        for count, index in enumerate(interleaved(range(len(trials)), options.repeat), 1):
-            trial = trials[index]
-            progress(f"run {count} of {len(trials) * options.repeat}: {trial.setting}")
-            prepare(trial.corpus.files, options.touch_bytes, is_cold=trial.setting.cache == "cold")
-            (work_dir / "run").mkdir()
-            run = trial.run(work_dir / "run")
-            report.results[index].runs.append(run)
-            if peers:
-                outputs.add(trial.setting, run, trial.output_files(work_dir / "run"))
-            remove_tree(str(work_dir / "run"))
+        report.results = [
+            Result(trial.setting, trial.content.size, [], {}, trial.uncompressed_bytes) for trial in trials
+        ]
+        return trials
+
+    def _run_trial(self, trial: Trial, result: Result, work_dir: Path) -> None:
+        """Runs a trial once, adds the run or the failure to its result, and saves the report."""
+        prepare(trial.corpus.files, self._measured.options.touch_bytes, is_cold=trial.setting.cache == "cold")
+        run_dir = work_dir / "run"
+        run_dir.mkdir()
+        try:
+            run = trial.run(run_dir)
+        except FailedRunError as error:
             check_unchanged(trial.corpus.inputs)
-    outputs.compare(report)
-    conclude(report, baseline_report)
-    if output is not None:
-        _write(report, output)
-    return report
+            result.failure = error.failure
+            self.errors.append(error)
+            self._progress(f"{trial.setting} {error.failure.outcome()}, and is not run again")
+        else:
+            check_unchanged(trial.corpus.inputs)
+            files = trial.output_files(run_dir)
+            if trial.setting.fraction < 1 and not result.runs:
+                result.output_names_copy = any(contains(path, os.fsencode(work_dir.name)) for path in files)
+            result.runs.append(run)
+            if self._peers or self._compares_jobs:
+                self._save()  # because fingerprinting a large output takes minutes
+                self._outputs.add(trial.setting, run, files)
+        finally:
+            # First, because a job that has filled the disk would leave no room for the report.
+            remove_tree(str(run_dir))
+            self._save()
+
+    def _save(self) -> None:
+        if self._files is not None:
+            self._files.save(self.report())
 
 
 def _check_folder(description: str, folder: str, corpus: Corpus) -> None:
@@ -139,7 +173,7 @@ def _check_folder(description: str, folder: str, corpus: Corpus) -> None:
     refuse_url(folder, description)
     real_path = Path(os.path.realpath(folder))
     for path in corpus.paths:
-        if any((real_path / name).is_relative_to(os.path.realpath(path)) for name in _FILES):
+        if any((real_path / name).is_relative_to(os.path.realpath(path)) for name in NAMES):
             raise UsageError(
                 f"{description} {shown(folder)} would change the input {shown(path)}: name a directory outside the "
                 "input"
@@ -182,27 +216,19 @@ def _fractions(corpus: Corpus, whole: Content, shares: list[float], work: Path) 
 
 
 def _trials(
-    jobs: Mapping[str, Job], peers: Mapping[str, str], inputs: Mapping[float, tuple[Corpus, Content]], options: Options
+    jobs: Sequence[Job], peers: Mapping[str, str], inputs: Mapping[float, tuple[Corpus, Content]], options: Options
 ) -> Iterator[Trial]:
     """Yields the trials of one benchmark round: each program at each combination of the swept options.
 
-    A peer (a competing program) follows the mrcore trial with which it is compared.
+    Programs that are compared with each other follow each other, so that they meet the same state of the machine.
     """
     uncompressed = {share: inputs[share][0].uncompressed_bytes() for share in options.fraction}
-    for job, cache, share, workers in product(jobs, options.cache, options.fraction, options.workers):
+    groups = [jobs] if any(job.name for job in jobs) else [[job] for job in jobs]
+    for group, cache, share, workers in product(groups, options.cache, options.fraction, options.workers):
         source = (*inputs[share], uncompressed[share])
-        for memory in options.memory:
-            yield Trial(Setting(job, None, workers, memory, share, cache), jobs[job], *source)
+        for memory, job in product(options.memory, group):
+            yield Trial(Setting(job.title, None, workers, memory, share, cache, job.name), job, *source)
         for name, template in peers.items():
             peer_workers = workers if "workers" in placeholders(template) else None
             if peer_workers or workers == options.workers[-1]:
-                yield Trial(Setting(job, shown(name), peer_workers, None, share, cache), template, *source)
-
-
-def _write(report: Report, folder: str) -> None:
-    """Writes the report as ``bench.json`` and ``bench.html``, creating the directory if needed."""
-    texts = msgspec.json.format(msgspec.json.encode(report), indent=1) + b"\n", page_of(report).encode()
-    with writing(os.fsencode(folder)):
-        Path(folder).mkdir(parents=True, exist_ok=True)
-    for name, text in zip(_FILES, texts, strict=True):
-        replace_file(bytes(Path(folder, name)), text)
+                yield Trial(Setting(group[0].title, shown(name), peer_workers, None, share, cache), template, *source)

@@ -12,18 +12,48 @@ from typing import Any, NamedTuple
 from mrcore.bench.corpus import Content, Corpus, content_of
 from mrcore.bench.measure import environment, files_in, measure, tail_of
 from mrcore.bench.peer import peer_command, placeholders
-from mrcore.bench.report import Run, Setting
-from mrcore.errors import MrcoreError
+from mrcore.bench.report import Failure, Run, Setting
+from mrcore.errors import MrcoreError, shown
 from mrcore.formats.discovery.inputs import OUTPUT_EXTRAS, OUTPUT_WORK
-
-Job = Callable[[list[str], str, Setting], list[str]]
-"""Builds a command from the input paths, the output path and a setting.
-
-The command must print a job report, as ``--json`` does.
-"""
+from mrcore.runtime.kept_work import KEPT_WORK_START
 
 _SAMPLING = 0.01
 _BOOKKEEPING = frozenset(map(os.fsdecode, OUTPUT_EXTRAS))
+_TRACEBACK_BYTES = 16_384
+_TRACEBACK_START = "Traceback (most recent call last):"
+
+
+class Job(NamedTuple):
+    """A job of mrcore that a benchmark runs.
+
+    Attributes:
+        title: the command without its inputs and secrets, by which reports know the job.
+        command: builds the command line of a run from the input paths, the output path and a setting. The command
+            must print a job report, as ``--json`` does.
+        name: what the user calls the job, if it is compared with other jobs.
+        file_index: which word of the title names the job's Python file, if it has one.
+        has_secrets: the title hides arguments, which the job's error messages might repeat.
+        remedy: a sentence to add to the message if the job fails.
+    """
+
+    title: str
+    command: Callable[[list[str], str, Setting], list[str]]
+    name: str | None = None
+    file_index: int | None = None
+    has_secrets: bool = False
+    remedy: str = ""
+
+
+class FailedRunError(MrcoreError):
+    """A job or a peer did not succeed.
+
+    Attributes:
+        failure: what reports may say about it. The message can say more.
+        user_traceback: that of the job's own code, or an empty string.
+    """
+
+    failure: Failure
+    user_traceback = ""
 
 
 class Trial(NamedTuple):
@@ -41,12 +71,15 @@ class Trial(NamedTuple):
         output = str(folder / "output")
         if isinstance(self.program, str):
             return peer_command(setting.peer or "", self.program, self.corpus.expanded_paths(), output, setting.workers)
-        return self.program(self.corpus.paths, output, setting)
+        return self.program.command(self.corpus.paths, output, setting)
 
     def run(self, folder: Path) -> Run:
-        """Runs the trial in the current directory and returns its measurements. Raises MrcoreError if it fails.
+        """Runs the trial in the current directory and returns its measurements.
 
         All files of the run go into ``folder``, which must be empty.
+
+        Raises:
+            FailedRunError: the program failed.
         """
         output, tmp, stdout_path, stderr_path = (folder / name for name in ("output", "tmp", "stdout", "stderr"))
         tmp.mkdir()
@@ -63,7 +96,7 @@ class Trial(NamedTuple):
                 env=environment(tmp) | history,
             )
         if usage.status:
-            raise self._failure(usage.status, tail_of(stderr_path))
+            raise self._error_of(usage.status, stderr_path)
         job_report = {} if self.setting.peer else self._report_in(stdout_path)
         if "result" in job_report and not output.exists():
             output.write_text(json.dumps(job_report["result"]))
@@ -100,14 +133,31 @@ class Trial(NamedTuple):
             try:
                 return dict(json.loads(file.readline()))
             except ValueError, TypeError:
-                raise MrcoreError(
-                    f"{self.setting} printed no job report: check that the job runs to completion"
-                ) from None
+                raise self._error(Failure(0, "check that the job runs to completion")) from None
 
-    def _failure(self, status: int, errors: str) -> MrcoreError:
-        """Returns the error for a failed run. ``errors`` is the end of its stderr; a negative status is a signal."""
-        outcome = f"failed with status {status}" if status > 0 else f"was killed by signal {-status}"
-        reason = " ".join(f"\n{errors}".rpartition("\nmrcore: ")[2].split()) or "run it by itself to see why"
-        error = MrcoreError(f"{'peer ' if self.setting.peer else ''}{self.setting} {outcome}: {reason}")
-        error.exit_code = status if status > 0 and not self.setting.peer else 1
+    def _error_of(self, status: int, stderr_path: Path) -> FailedRunError:
+        """Returns the error for a program that ended with ``status``. A negative status is a signal."""
+        tail = f"\n{tail_of(stderr_path, _TRACEBACK_BYTES)}"
+        printed, separator, message = tail.rpartition("\nmrcore: ")
+        if not separator or message.startswith("note: "):  # not an error of mrcore
+            printed = ""
+            message = tail_of(stderr_path)
+        # A long job offers to resume its finished tasks, but the benchmark removes them with the run's directory.
+        message = message.partition(f"; {KEPT_WORK_START}")[0]
+        error = self._error(Failure(status, shown(" ".join(message.split())) or "run it by itself to see why"))
+        if _TRACEBACK_START in printed:
+            error.user_traceback = printed[printed.index(_TRACEBACK_START) :]
+        return error
+
+    def _error(self, failure: Failure) -> FailedRunError:
+        """Returns the error for a failure. Its exit status is that of a job, or else 1."""
+        if isinstance(self.program, str):
+            error = FailedRunError(f"peer {self.setting} {failure}")
+            # The shell repeats a command that it cannot run, and the command may contain secrets.
+            error.failure = Failure(failure.status, "")
+            return error
+        failure = Failure(failure.status, ". ".join(filter(None, [failure.reason, self.program.remedy])))
+        error = FailedRunError(f"{self.setting} {failure}")
+        error.failure = Failure(failure.status, "") if self.program.has_secrets else failure
+        error.exit_code = max(failure.status, 1)
         return error

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterator
 from pathlib import Path
 
 from mrcore.bench.measure import BLOCK_BYTES
+from mrcore.errors import MrcoreError
 from mrcore.formats.codecs.compressed import HEAD_BYTES, compression_of
 from mrcore.formats.codecs.decompression import Decompressor, reader_of
 from mrcore.storage.filesystem.files import reading
@@ -26,3 +28,14 @@ def uncompressed_blocks(path: Path) -> Iterator[bytes]:
         view = memoryview(bytearray(BLOCK_BYTES))
         while count := read(view):
             yield bytes(view[:count])
+
+
+def contains(path: Path, text: bytes) -> bool:
+    """Returns whether the uncompressed content of a file contains ``text``. An unreadable file does not."""
+    overlap = b""
+    with contextlib.suppress(MrcoreError):
+        for block in uncompressed_blocks(path):
+            if text in overlap + block:
+                return True
+            overlap = block[-len(text) :]
+    return False

@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 
 COMMAND_CHARS_MAX = 1000  # a longer command, such as one with an expanded glob pattern, would bury the error
 
+KEPT_WORK_START = "the finished tasks are kept"
+
 
 def describe_kept(scope: JobScope, sinks: SinkGroup, cluster: ClusterPlace | EnginePlace | None, tasks: int) -> str:
     """Returns the suffix of an error: the size of the kept work, and how to resume or remove it.
@@ -56,7 +58,7 @@ def describe_kept(scope: JobScope, sinks: SinkGroup, cluster: ClusterPlace | Eng
     if sinks.stores:
         sizes.append(f"{show_size(scope.uploaded_bytes)} in the store")
         removal = f"delete {', '.join([f'{shown(sink.path)}/_work/' for sink in sinks.stores])} and run"
-    summary = f"the finished tasks are kept ({', '.join(sizes)})"
+    summary = f"{KEPT_WORK_START} ({', '.join(sizes)})"
     if obstacle := next(filter(None, [sink.obstacle_to_resuming() for sink in sinks.resumable_sinks]), ""):
         summary += f", but cannot be reused while {obstacle}"
     return f"{summary}: continue with {_how_to_resume(scope, sinks.main.spelling)}, or {removal}: {command}"

@@ -12,7 +12,7 @@ import pytest
 from mrcore.bench.corpus import Corpus
 from mrcore.bench.peer import peer_command
 from mrcore.bench.report import Setting
-from mrcore.cli.jobs.bench_jobs import jobs_of, warnings_of
+from mrcore.cli.jobs.bench_jobs import workload_of
 from mrcore.cli.parsing import parse
 from mrcore.errors import UsageError
 from mrcore.formats.discovery.paths import copied_paths
@@ -80,8 +80,9 @@ def test_only_harmless_paths_go_into_quotes(template):
 )
 def test_only_the_inputs_and_the_setting_of_a_command_change(words, name):
     Path("3").write_text("a\n")
-    jobs, _ = jobs_of(parse(["bench", "--", *words.split()]))
-    made = vars(parse(jobs[name](["x", "y"], "out", Setting(name, None, 2, 999, 1, "warm"))[4:]))
+    (job,) = workload_of(parse(["bench", "--", *words.split()]), {}).jobs
+    assert job.title == name
+    made = vars(parse(job.command(["x", "y"], "out", Setting(name, None, 2, 999, 1, "warm"))[4:]))
     given = vars(parse(words.split()))
     changed = {key: made[key] for key in made.keys() - {"parser", "outputs"} if made[key] != given[key]}
     assert changed == {"paths": ["x", "y"], "output": "out", "workers": 2, "memory": "999", "json": True}
@@ -90,11 +91,13 @@ def test_only_the_inputs_and_the_setting_of_a_command_change(words, name):
 def test_the_sources_of_a_mix_keep_their_weights():
     for name in "a=1", "b":
         Path(name).write_text("a\n" * 10)
-    jobs, corpus = jobs_of(parse(["bench", "--", "mix", "a=1=0.7", "b=0.3", "--tokens=9", "--tokenizer=t"]))
-    ((name, job),) = jobs.items()
+    command = parse(["bench", "--", "mix", "a=1=0.7", "b=0.3", "--tokens=9", "--tokenizer=t"])
+    (job, other), corpus, _ = workload_of(command, {"other": "mix --tokens=8 --tokenizer=t"})
+    name = job.title
+    assert other.title == "mix ...=0.7 ...=0.3 --tokens=8 --tokenizer=t"
     assert name == "mix ...=0.7 ...=0.3 --tokens=9 --tokenizer=t"
     assert [file.read_text() for file in corpus.fraction(0.5, Path("half")).files] == ["a\n" * 5] * 2
-    assert parse(job(["x", "y"], "out", Setting(name, None, 2, 999, 1, "warm"))[4:]).paths == ["x=0.7", "y=0.3"]
+    assert parse(job.command(["x", "y"], "out", Setting(name, None, 2, 999, 1, "warm"))[4:]).paths == ["x=0.7", "y=0.3"]
 
 
 def test_a_misspelt_placeholder_is_refused():
@@ -124,7 +127,6 @@ def test_lines_that_are_taken_for_documents_get_a_warning(words, is_warned, caps
     }
     for name, content in contents.items():
         Path(name).write_text(content)
-    arguments = parse(["bench", *words.split()])
-    _, corpus = jobs_of(arguments)
-    assert ("--whole-files" in "".join(warnings_of(arguments, corpus))) == is_warned
+    warnings = workload_of(parse(["bench", *words.split()]), {}).warnings
+    assert ("--whole-files" in "".join(warnings)) == is_warned
     assert capsys.readouterr().err == ""

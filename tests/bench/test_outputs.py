@@ -51,11 +51,11 @@ def bench(words):
         ({"a": b'{"a":1}\n'}, {"x": b'{"a":2}\n'}, "differs: 1 line each, with other content"),
         ({"a": b"1\n", "b": b"1\n"}, {"x": b"1\n"}, "differs: 1 line, against mrcore's 2"),
         ({"a": b'{"a":1}\n'}, {}, "differs: 0 lines, against mrcore's 1"),
-        ({"a": b'{"a":1}\n'}, {"x": b"a\n1\n"}, "not compared: mrcore wrote JSON lines, and the peer text"),
+        ({"a": b'{"a":1}\n'}, {"x": b"a\n1\n"}, "not compared: mrcore wrote JSON lines, and the other text"),
         ({"a": b"PAR1\0a"}, {"x": b"PAR1\0a"}, "same"),
         ({"a": b"PAR1\0a"}, {"x": b"PAR1\0b"}, "not compared: both wrote Parquet, whose records are not read"),
-        ({"a": b"1\n"}, {"x": b"\0"}, "not compared: mrcore wrote text, and the peer binary data"),
-        ({"a": b"1\n"}, {"x": gzip.compress(b"1\n")[:-6]}, "not compared: mrcore wrote text, and the peer damaged"),
+        ({"a": b"1\n"}, {"x": b"\0"}, "not compared: mrcore wrote text, and the other binary data"),
+        ({"a": b"1\n"}, {"x": gzip.compress(b"1\n")[:-6]}, "not compared: mrcore wrote text, and the other damaged"),
         ({"a.bin": b"1\0", "a.idx": b"\0", "b.bin": b"2\0"}, {"x": b"1\x002\0"}, "same"),
         ({"a.ds": b"1\0"}, {"x.ds": b"1\x002\0"}, "differs: 4 bytes of token ids, against mrcore's 2"),
         ({"a.ds": b"1\0"}, {"x.ds": b"2\0"}, "differs: 2 bytes of token ids each, with other ids or in another order"),
@@ -140,3 +140,38 @@ def test_a_fraction_cuts_no_document(job, content):
 def test_an_unknown_uncompressed_size_is_none(name, content):
     Path(name).write_bytes(content)
     assert Corpus(copied_paths([name])).uncompressed_bytes() is None
+
+
+def test_jobs_side_by_side_compare_their_outputs(capsys):
+    Path("a.txt").write_text("a b, B\nb\n")
+    jobs = "--job space=wordcount --job 'unicode=mrcore wordcount --tokenizer unicode' --job 'same=wordcount -R2 a.txt'"
+    report = bench(f"{jobs} a.txt")
+    first, unicode, same = report["results"]
+    assert "comparison" not in first and same["comparison"]["verdict"] in ("same", "reordered")
+    assert unicode["comparison"] == {"verdict": "differs", "detail": "3 lines, against space's 4"}
+    lines = capsys.readouterr().out.splitlines()
+    assert lines[1] == "unicode: wordcount --tokenizer unicode" and "this/space" in lines[3]
+
+
+def test_binary_outputs_of_two_jobs_differ_if_their_record_counts_do():
+    Path("a.jsonl").write_bytes(LINES)
+    report = bench("--job 'unique=convert --to parquet --unique' -- convert --to parquet a.jsonl")
+    assert report["results"][1]["comparison"]["verdict"] == "differs"
+
+
+def test_an_output_that_names_the_copy_of_a_fraction_is_no_false_alarm():
+    Path("a.txt").write_text("a\nb\nc\nd\n")
+    bench("--fraction 0.5,1 -- index a.txt")
+    checks = "--overwrite --baseline r/bench.json --require-same-output --tolerance 100000000%"
+    results = bench(f"{checks} --fraction 0.5,1 -- index a.txt")["results"]
+    assert [result["baseline"]["output"]["verdict"] for result in results] == ["unknown", "same"]
+
+
+def test_a_dataset_is_checked_against_its_baseline():
+    Path("a.txt").write_text("a\nb\n")
+    counts = mr.read_text("a.txt").words().count()
+    counts.filter(lambda pair: True).bench("base", workers=1, repeat=1)
+    checks = {"baseline": "base/bench.json", "tolerance": "100000000%", "require_same_output": True}
+    report = counts.filter(lambda pair: pair[0] != b"a").bench("r", workers=1, repeat=1, **checks)
+    (failure,) = report["failures"]
+    assert failure.endswith("1 record in 4 bytes, against 2 records in 8 bytes")

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from mrcore.bench.report import Run
+from mrcore.bench.report import Failure, Result, Run
 from mrcore.bench.trial import Trial
 from mrcore.cli.main import main
 
@@ -98,8 +98,10 @@ def test_a_busy_machine_is_a_warning(bench, capsys):
                 "Speed by workers",
                 "Time by memory budget",
                 "Time by input size",
-                "Peers",
-                "Peers by CPU time",
+                "Wall time",
+                "CPU time",
+                "Memory",
+                "Temporary space",
                 "Time by stage",
             ],
         ),
@@ -114,7 +116,8 @@ def test_the_page_plots_what_was_swept_and_escapes_names(bench, options, plots):
 
 def test_the_specification_names_every_key(bench):
     bench()
-    bench("--peer=p=cat", "--baseline=r/bench.json")
+    bench("--peer=p=cat", "--job=n=sort", "--baseline=r/bench.json", "--tolerance=9%", "--require-same-output")
     page = (Path(__file__).parents[2] / "docs/reference/formats/bench.md").read_text()
     assert {*re.findall(r'"(\w+)":', Path("r/bench.json").read_text())} - {*re.findall(r"`(\w+)`", page)} == set()
-    assert {*Run.__struct_fields__} <= {*re.findall(r"`(\w+)`", page)}
+    fields = {name for struct in (Run, Result, Failure) for name in struct.__struct_fields__}
+    assert fields <= {*re.findall(r"`(\w+)`", page)}

@@ -117,29 +117,46 @@ def test_a_failing_or_unpicklable_function_fails_the_benchmark():
         ("-o . -- index in", 4, "a report exists"),
         ("--baseline bench.json -- index in", 3, "not a benchmark report"),
         ("--memory 1MiB -- wordcount in", 5, "wordcount, -j 1, 1MiB failed with status 5"),
-        ("--peer 'p=echo oh >&2; exit 9' -- sort in/a", 1, "peer p failed with status 9: oh"),
-        ("--peer 'p=echo >>{input}' -- sort in/a", 3, "changed"),
+        ("--job sort in", 2, "invalid --job number 1: write NAME=COMMAND"),
+        ("--job a=sort --job a=index in", 2, "two jobs"),
+        ("--job a=sort --peer a=cat in", 2, "both named a"),
+        ("--job mrcore=sort -- index in", 2, "another name"),
+        ("--job a=sort", 2, "standard input"),
+        ("--job 'a=sort \"' in", 2, "check its quotes"),
+        ("--job a=sort --job 'b=sort a.gz' in", 2, "the job b reads a.gz, but the benchmark's input is in"),
+        ("--job 'a=sort -j2' in", 2, "write -j before --"),
+        ("--tolerance 5% -- index in", 2, "add --baseline"),
+        ("--require-same-output --job a=sort in", 2, "add --baseline"),
+        ("--tolerance 0.5 -- index in", 2, "'0.5': write percentages"),
+        ("--tolerance=-5% -- index in", 2, "write percentages"),
+        ("--tolerance memroy=5% -- index in", 2, "did you mean 'memory'"),
+        ("--tolerance 5%,6% -- index in", 2, "two values"),
     ],
 )
 def test_a_failed_bench_command_prints_its_error_and_leaves_no_report(capsys, words, status, message):
     os.mkfifo("pipe")
     Path("a.gz").write_bytes(gzip.compress(b"".join(LINES)))
-    Path("bench.json").write_text('{"format": "mrcore-bench", "version": 2}')
+    Path("bench.json").write_text('{"format": "mrcore-bench", "version": 3}')
     assert bench(words) == status
     assert message in capsys.readouterr().err.splitlines()[-1]
     assert not os.path.exists("r")
 
 
-def test_an_interrupt_leaves_no_process_and_no_file():
+def test_an_interrupt_shows_what_was_measured_and_leaves_no_process():
     os.mkfifo("started")
     peer = "p=touch {output}; setsid sleep 1000 & echo $$ $! >started; wait"
     program = "import os, signal, mrcore.cli.entry as e; os.sync = int; signal.signal(2, signal.SIG_DFL); e.entry()"
     command = [sys.executable, "-P", "-c", program, "bench", "-qj1", "-o", "r", "--peer", peer, "--", "sort", "in/a"]
-    with subprocess.Popen(command, stderr=subprocess.PIPE) as process:
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         pids = Path("started").read_text().split()
+        saved = json.loads(Path("r/bench.json").read_text())  # as after kill -9
         process.send_signal(signal.SIGINT)
-        assert (process.stderr.read(), process.wait()) == (b"mrcore: interrupted\n", 130)
-    assert [os.path.exists(path) for path in ("r", *[f"/proc/{pid}" for pid in pids])] == [False] * 3
+        out, err = process.communicate()
+    assert process.returncode == 130 and err.endswith("it has measured 1 of 10 runs\nmrcore: interrupted\n")
+    assert [len(result["runs"]) for result in saved["results"]] == [1, 0]
+    ours, theirs = out.splitlines()[2:]
+    assert ours.split()[-2:] == ["100", "100"] and theirs.split() == ["p", "not", "run"]
+    assert [os.path.exists(f"/proc/{pid}") for pid in pids] == [False] * 2
 
 
 @pytest.mark.slow
@@ -156,3 +173,19 @@ def test_paths_alone_run_the_standard_jobs(name, capsys):
     assert jobs[4:] == (["ngrams -n 2", "index"] if is_text else [])
     for text in capsys.readouterr().err, Path("r/bench.json").read_text(), Path("r/bench.html").read_text():
         assert ("each line as a document" in text) == is_text
+
+
+@pytest.mark.slow
+def test_the_command_of_the_guides_ci_job_catches_a_lost_record():
+    guide = (Path(__file__).parents[2] / "docs/guides/bench.md").read_text()
+    command = " ".join(guide.partition("- run: >")[2].partition("```")[0].split()).replace("/data/corpus/", "in/")
+    job = "import mrcore as mr\nclass Job(mr.MapReduce):\n    def map(self, line, ctx):\n        {}yield line, 1\n"
+    os.mkdir("main")
+    Path("main/job.py").write_text(job.format(""))
+    Path("job.py").write_text(job.format(f"if line != {LINES[0].strip()!r}: "))
+    variables = {"GITHUB_STEP_SUMMARY": "summary.md", "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+    assert subprocess.run(command, shell=True, env=os.environ | variables).returncode == 1
+    assert (
+        "| 100 records in 700 bytes | 99 records in 693 bytes | differs | **FAILED** |"
+        in Path("summary.md").read_text()
+    )

@@ -173,6 +173,24 @@ def test_a_benchmark_report_is_read_whole(release, tmp_path):
     assert [run.seconds for run in report.results[0].runs] == [run["seconds"] for run in stored["runs"]]
 
 
+@pytest.mark.parametrize("release", releases_since("0.10.0", "outputs"))
+def test_a_benchmark_report_serves_as_a_baseline_for_the_output(release, shell):
+    unpack(release, "outputs", shell.folder)
+    checks = "--baseline bench/bench.json --require-same-output --tolerance 100000000%,tmp=0%"
+    assert shell.run(*cases.BENCH.format("again", checks).split()).status == 0
+    (result,) = read_report(str(shell.folder / "again/bench.json")).results
+    assert result.baseline.output.verdict == "same"
+
+
+@pytest.mark.parametrize("release", releases_with("compared_jobs"))
+def test_a_report_of_several_jobs_is_read_whole(release, tmp_path):
+    path = unpack(release, "compared_jobs", tmp_path, "bench") / "bench.json"
+    report = read_report(str(path))
+    assert json.loads(msgspec.json.encode(report)) == json.loads(path.read_text())
+    assert [result.setting.program() for result in report.results] == ["mrcore", "bigrams", "broken"]
+    assert report.results[2].failure.status == 1
+
+
 @pytest.mark.parametrize("release", releases_with("outputs"))
 def test_outputs_pass_inspection_and_can_be_overwritten(release, shell):
     unpack(release, "outputs", shell.folder)

@@ -107,11 +107,17 @@ def counted_ones(folder):
             collector.finish()
 
 
-def _bench(folder):
-    assert command(folder, batch_cases.BENCH.format("bench", "")) == 0
+def _bench(folder, options="", status=0):
+    assert command(folder, batch_cases.BENCH.format("bench", options)) == status
     (folder / "bench/bench.html").unlink()  # nothing reads it
     report = folder / "bench/bench.json"
     report.write_text(report.read_text().replace(platform.release(), "fixture-kernel"))
+
+
+def compared_jobs(folder):
+    """The report of a benchmark with two jobs side by side, and a peer that has failed."""
+    batch_cases.write_inputs(folder)
+    _bench(folder, "--job bigrams=ngrams --peer broken=false", status=1)
 
 
 def history(folder):
@@ -444,7 +450,7 @@ def main():
     if HAS_CASES_OF_0_12:
         kinds += [counted_ones, job_in_store, tasks_in_store]
     if HAS_CASES_OF_0_13:
-        kinds += [required_fields]
+        kinds += [required_fields, compared_jobs]
     os.umask(0o022)
     if "surface" in sys.argv[1:] or not sys.argv[1:]:
         found = surface.describe()

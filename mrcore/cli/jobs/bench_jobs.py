@@ -6,7 +6,8 @@ import argparse
 import os
 import shlex
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
 
 from mrcore.base.notes import rewritten_notes
 from mrcore.base.urls import without_secrets
@@ -40,56 +41,95 @@ class _Word(str):
     is_input = False
 
 
-def jobs_of(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpus]:
-    """Returns the jobs to benchmark by name, and their input."""
+class Workload(NamedTuple):
+    """The jobs of a benchmark, their input, and warnings about how they read it."""
+
+    jobs: list[Job]
+    corpus: Corpus
+    warnings: list[str]
+
+
+def workload_of(arguments: argparse.Namespace, named_commands: Mapping[str, str]) -> Workload:
+    """Returns what to benchmark: the command after ``--`` and those of ``--job``, or else the standard jobs."""
     paths = [] if arguments.paths == ["-"] else arguments.paths
-    if bool(paths) == bool(arguments.job_arguments):
+    if (paths and arguments.job_arguments) or not (paths or arguments.job_arguments or named_commands):
         raise UsageError("bench takes either paths or a command: write 'bench corpus/' or 'bench -- wordcount corpus/'")
-    if paths:
-        return _standard_jobs(arguments)
+    if not arguments.job_arguments and not named_commands:
+        return _standard_workload(arguments)
     if arguments.field is not None:
-        raise UsageError("--field before -- applies only to the standard jobs: pass it to the command after --")
-    name, job, parsed = _job_of(arguments.job_arguments)
+        raise UsageError("bench's own --field applies only to the standard jobs: make it part of the job's command")
+    commands: dict[str | None, Sequence[str]] = {None: arguments.job_arguments} if arguments.job_arguments else {}
+    commands |= {shown(name): _words_of(name, command) for name, command in named_commands.items()}
+    if None in commands and "mrcore" in commands:
+        raise UsageError("the job after -- is named mrcore in the report: give the other job another name")
+    jobs = []
+    parsed_commands = []
+    for name, words in commands.items():
+        job, parsed = _job_of(_with_input(words, paths))
+        own_paths = [*map(str, parsed.paths)]
+        paths = paths or own_paths
+        if own_paths != paths:
+            raise UsageError(
+                f"the job {name} reads {shown(shlex.join(own_paths))}, but the benchmark's input is "
+                f"{shown(shlex.join(paths))}: leave the paths out of the job's command"
+            )
+        jobs.append(job._replace(name=name))
+        parsed_commands.append(parsed)
+    corpus = _corpus_of(parsed_commands[0])
+    line_verbs = dict.fromkeys(parsed.verb for parsed in parsed_commands if _takes_lines_as_documents(parsed, corpus))
+    remedy = "add --whole-files if each file is a document, else --format text"
+    return Workload(jobs, corpus, [f"{verb} treated each line as a document: {remedy}" for verb in line_verbs])
+
+
+def _words_of(name: str, command: str) -> list[str]:
+    """Splits the command of a ``--job`` as a shell does. The word ``mrcore`` at its start is optional."""
+    try:
+        words = shlex.split(command)
+    except ValueError as error:
+        raise UsageError(f"invalid command of the job {shown(name)}: {error}: check its quotes") from None
+    return words[1:] if words[0] == "mrcore" and words[1:] else words
+
+
+def _with_input(words: Sequence[str], paths: Sequence[str]) -> Sequence[str]:
+    """Returns a command with the benchmark's input paths added, unless it names its own."""
+    if not paths or getattr(parse(words), "paths", None) not in ([], ["-"]):
+        return words
+    end = words.index("--") if "--" in words else len(words)  # the arguments of a Python job come after the paths
+    return [*words[:end], *paths, *words[end:]]
+
+
+def _corpus_of(parsed: argparse.Namespace) -> Corpus:
+    """Returns the input files of a command."""
     options = vars(parsed)
     paths_of = table_paths if "format" in options and "field" not in options else copied_paths
-    return {name: job}, Corpus(
+    return Corpus(
         paths_of([path for path, _ in _operands_of(parsed)], all_files=options.get("all_files", False)),
         has_roles=parsed.verb in ("join", "run", "mix"),
         has_lines=not any(options.get(name) for name in ("record_size", "zero_terminated", "whole_files")),
     )
 
 
-def warnings_of(arguments: argparse.Namespace, corpus: Corpus) -> list[str]:
-    """Returns a warning if the corpus jobs treat each line as a document, or else an empty list.
+def _takes_lines_as_documents(parsed: argparse.Namespace, corpus: Corpus) -> bool:
+    """Returns whether a corpus job treats each line as a document, although the user has not asked for that.
 
-    The jobs print such a note themselves, but the benchmark hides their output.
+    The job prints such a note itself, but the benchmark hides its output.
     """
-    parsed = parse(arguments.job_arguments or ["dedup"])
     if parsed.verb not in COMMANDS["corpora"] or parsed.verb in ("extract", "shuffle"):
-        return []
+        return False
     if parsed.whole_files or parsed.format:  # the user chose the format explicitly
-        return []
+        return False
     from mrcore.corpus.sources import documents_in
     from mrcore.plan.nodes import Scan
 
     try:
         with rewritten_notes(lambda text: ""):
-            documents = documents_in(corpus.paths, None, None, all_files=parsed.all_files)
+            return isinstance(documents_in(corpus.paths, None, None, all_files=parsed.all_files), Scan)
     except MrcoreError:  # the job reports it
-        return []
-    if not isinstance(documents, Scan):
-        return []
-    if arguments.job_arguments:
-        return [
-            f"{parsed.verb} treated each line as a document: add --whole-files if each file is a document, else "
-            "--format text"
-        ]
-    remedy = "if each file is a document, run 'mrcore bench -- dedup --whole-files PATH'"
-    return [f"dedup and quality treated each line as a document: {remedy}"]
+        return False
 
 
-def _standard_jobs(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpus]:
-    """Returns the default jobs by name, and their input, for a benchmark that was given only paths."""
+def _standard_workload(arguments: argparse.Namespace) -> Workload:
+    """Returns the default jobs, for a benchmark that was given only paths."""
     first = arguments.paths[0]
     if not os.path.lexists(first) and any(first in verbs for verbs in COMMANDS.values()):
         raise UsageError(f"{first} is a command, not a path: put -- before it")
@@ -98,14 +138,18 @@ def _standard_jobs(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpu
     corpus = Corpus(copied_paths(arguments.paths))
     field = [f"--field={arguments.field or 'text'}"] if arguments.field or corpus.is_table() else []
     commands = _STANDARD if field else _STANDARD + _STANDARD_ON_TEXT
-    return dict(_job_of([*words.split(), *field, *corpus.paths])[:2] for words in commands), corpus
+    jobs = []
+    for words in commands:
+        job, _ = _job_of([*words.split(), *field, *corpus.paths])
+        # A job's error names options that bench itself does not have.
+        jobs.append(job._replace(remedy=f"To give this job options, run 'mrcore bench -- {job.title} OPTIONS PATH'"))
+    remedy = "if each file is a document, run 'mrcore bench -- dedup --whole-files PATH'"
+    warning = f"dedup and quality treated each line as a document: {remedy}"
+    return Workload(jobs, corpus, [warning] if _takes_lines_as_documents(parse(["dedup"]), corpus) else [])
 
 
-def _job_of(argv: Sequence[str]) -> tuple[str, Job, argparse.Namespace]:
-    """Returns the display name, the job and the parsed arguments for a command line.
-
-    The job is a function that builds the command line of one run. The name omits input paths and secrets.
-    """
+def _job_of(argv: Sequence[str]) -> tuple[Job, argparse.Namespace]:
+    """Returns the job and the parsed arguments for a command line."""
     words = [_Word(word) for word in argv]
     parsed = parse(words)
     _check(parsed, words[0])
@@ -140,9 +184,11 @@ def _job_of(argv: Sequence[str]) -> tuple[str, Job, argparse.Namespace]:
         ]
 
     hidden_count = len(getattr(parsed, "job_arguments", ()))
-    name_words = [*map(without_secrets, other_words[: len(other_words) - hidden_count]), *["..."] * hidden_count]
-    name_words[1:1] = [f"...{weight}" for weight in weights]  # so that a baseline with other weights does not match
-    return shown(shlex.join(name_words)), command, parsed
+    title_words = [*map(without_secrets, other_words[: len(other_words) - hidden_count]), *["..."] * hidden_count]
+    title_words[1:1] = [f"...{weight}" for weight in weights]  # so that a baseline with other weights does not match
+    job_file = getattr(parsed, "job", None)
+    file_index = next((index for index, word in enumerate(other_words) if word is job_file), None)
+    return Job(shown(shlex.join(title_words)), command, file_index=file_index, has_secrets=hidden_count > 0), parsed
 
 
 def _operands_of(parsed: argparse.Namespace) -> list[tuple[str, str]]:

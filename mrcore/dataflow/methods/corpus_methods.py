@@ -663,6 +663,8 @@ class CorpusMethods:
         peers: Mapping[str, str] | None = None,
         baseline: str | None = None,
         overwrite: bool = False,
+        tolerance: str | None = None,
+        require_same_output: bool = False,
     ) -> dict[str, Any]:
         """Times the job that writes this dataset, as ``mrcore bench`` does, and returns the content of ``bench.json``.
 
@@ -674,7 +676,9 @@ class CorpusMethods:
             workers, memory, cache: the worker counts, memory budgets and page cache states (``warm`` or ``cold``) to
                 measure. Each takes one value or several, and every combination runs ``repeat`` times.
             peers: shell commands to time as well, by name.
-            baseline: an earlier ``bench.json`` to compare with.
+            baseline: an earlier ``bench.json`` to compare with. Regressions are listed under the key ``failures``.
+            tolerance: how much each measure may grow over the baseline, such as ``"50%"`` or ``"50%,memory=20%"``.
+            require_same_output: whether an output that differs from the baseline's is a failure, not just a warning.
 
         Example:
             This runs the job many times, and its figures depend on the machine.
@@ -702,6 +706,8 @@ class CorpusMethods:
             peers=peers,
             baseline=baseline,
             overwrite=overwrite,
+            tolerance=tolerance,
+            require_same_output=require_same_output,
         )
 
     def _curate(self, step: Verb, against: nodes.Node | None = None) -> Self:

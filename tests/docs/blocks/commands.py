@@ -12,5 +12,5 @@ PAGES: dict[str, dict[str, How]] = {
     "docs/guides/models.md": {},
     "docs/guides/corpus-recipes.md": {},
     "docs/guides/token-shards.md": {},
-    "docs/guides/bench.md": {"mrcore bench -j 2 --touch": How(NOT, "needs chdb and 1 GiB of text")},
+    "docs/guides/bench.md": {"bench:\n": How(NOT, "a workflow, whose command tests/bench/test_runs.py runs")},
 }
