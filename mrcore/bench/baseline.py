@@ -27,8 +27,8 @@ _WARNING_TOLERANCE = 0.5
 def baselines_of(report: Report, jobs: Mapping[Setting, Job], baseline: Report, path: str) -> dict[Setting, Result]:
     """Returns the baseline's result for each planned setting that it has.
 
-    Adds a warning to the report for each setting that the baseline lacks, and if the baseline is incomplete or comes
-    from another machine.
+    Each setting that the baseline lacks adds a warning to the report, or a failure if the user has asked for checks. A
+    baseline that is incomplete or comes from another machine adds a warning too.
 
     Raises:
         UsageError: the baseline used a different corpus, or has none of the settings.
@@ -49,7 +49,11 @@ def baselines_of(report: Report, jobs: Mapping[Setting, Job], baseline: Report, 
             f"the baseline has no result for {missing[0]}{example}: {shown(path)}: use the same job and options as the "
             "baseline"
         )
-    report.warnings += [f"not in the baseline: {setting}" for setting in missing]
+    if report.options.has_checks():
+        remedy = "it cannot be checked: measure the baseline again, with this job and these options"
+        report.failures += [f"not in the baseline: {setting}: {remedy}" for setting in missing]
+    else:
+        report.warnings += [f"not in the baseline: {setting}" for setting in missing]
     if any(len(earlier.runs) < baseline.options.repeat for earlier in baselines.values()):
         report.warnings.append(f"the baseline is incomplete: it has {baseline.count_runs()}")
     if (baseline.machine.cpu, baseline.machine.cores) != (report.machine.cpu, report.machine.cores):
@@ -117,7 +121,11 @@ def compare_with_baseline(report: Report, result: Result, earlier: Result, *, is
         elif not is_first_job:  # jobs side by side have their own warning
             report.warnings.append(message)
     elif output.verdict == "unknown":
-        report.warnings.append(f"the output was not compared with the baseline's: {result.setting}: {output.detail}")
+        message = f"the output was not compared with the baseline's: {result.setting}: {output.detail}"
+        if report.options.require_same_output and 1 not in report.options.fraction:
+            failures["output"] = message
+        else:
+            report.warnings.append(message)
 
     for measure in MEASURES:
         before = summary[measure.baseline_key]
@@ -161,7 +169,7 @@ def _compare_output(result: Result, earlier: Result, *, is_same_copy: bool) -> C
     before = earlier.runs[0]
     has_same_count = None in (now.records_out, before.records_out) or now.records_out == before.records_out
     if has_same_count and result.output_names_copy and not is_same_copy:
-        return Comparison("unknown", "it contains the path of the input's temporary copy: use the fraction 1")
+        return Comparison("unknown", "it contains the path of the input's temporary copy: add the fraction 1")
     size = output_size(now.records_out, now.output_bytes)
     if has_same_count and now.output_bytes == before.output_bytes:
         return Comparison("differs", f"{size} each, with other content or in another order")

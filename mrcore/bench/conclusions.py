@@ -29,9 +29,9 @@ def concluded(measured: Report, outputs: Outputs, baselines: Mapping[Setting, Re
             the options that set a tolerance or require the same output take the first job as the baseline.
     """
     results = [replace(result, summary={}) for result in measured.results]
-    report = replace(measured, results=results, warnings=[*measured.warnings], failures=_failed_programs(results))
-    options = report.options
-    is_first_job_baseline = baselines is None and bool(options.tolerance or options.require_same_output)
+    report = replace(measured, results=results, warnings=[*measured.warnings], failures=[])
+    report.failures = [*_failed_programs(results), *measured.failures]
+    is_first_job_baseline = baselines is None and report.options.has_checks()
     for result in results:
         if not result.runs:
             continue

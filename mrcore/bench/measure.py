@@ -116,4 +116,4 @@ def tail_of(errors: Path, size: int = _ERROR_BYTES) -> str:
     """Returns the end of a failed command's standard error."""
     with errors.open("rb") as file:
         file.seek(max(0, errors.stat().st_size - size))
-        return file.read().decode(errors="replace").strip()
+        return file.read().decode(errors="replace").rstrip()

@@ -55,6 +55,10 @@ class Options(Struct, frozen=True, omit_defaults=True):
     tolerance: dict[str, float] = {}  # by the name of a measure, the share by which it may grow
     require_same_output: bool = False
 
+    def has_checks(self) -> bool:
+        """Returns whether the user has said what must not change from the baseline."""
+        return bool(self.tolerance or self.require_same_output)
+
 
 class Setting(Struct, frozen=True, omit_defaults=True):
     """One program at one point of the sweep. A peer has no budget, and no workers unless its command takes them."""
@@ -204,6 +208,10 @@ class Report(Struct):
     results: list[Result]
     warnings: list[str]
     failures: list[str]
+
+    def has_started(self) -> bool:
+        """Returns whether any run has been measured or has failed."""
+        return any(result.runs or result.failure for result in self.results)
 
     def is_finished(self) -> bool:
         """Returns whether each setting has run in all rounds, or has failed."""

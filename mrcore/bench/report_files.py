@@ -2,36 +2,37 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 from pathlib import Path
 
 import msgspec
 
 from mrcore.bench.page import page_of
-from mrcore.bench.report import Report
-from mrcore.errors import OutputExistsError, shown
+from mrcore.bench.report import Report, read_report
+from mrcore.errors import InputError, OutputExistsError, shown
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.small_files import replace_file
 
 NAMES = ("bench.json", "bench.html")
-_INCOMPLETE_NAMES = ("bench.incomplete.json", "bench.incomplete.html")
+_NAMES_BESIDE_BASELINE = ("bench.new.json", "bench.new.html")
 
 
 class ReportFiles:
     """The files of a report in one directory.
 
-    If the report will replace its own baseline, it has other names until it is complete, so that a failed or
-    interrupted benchmark does not destroy the baseline.
+    A report that would replace its own baseline has other names until it is complete and has passed the checks that
+    the user has asked for. Otherwise a failed benchmark would destroy the baseline, and its retry would pass.
 
     Attributes:
         saved: the paths of the JSON file and the page, once they have been written.
 
     Raises:
-        OutputExistsError: the directory has a report, and ``overwrite`` is false.
+        OutputExistsError: the directory has a report with measurements, and ``overwrite`` is false.
     """
 
     def __init__(self, folder: str, *, overwrite: bool, baseline: str | None) -> None:
-        if not overwrite and any(os.path.lexists(Path(folder, name)) for name in NAMES):
+        if not overwrite and _has_measurements(folder):
             raise OutputExistsError(f"a report exists: {shown(folder)}: name another directory, or set --overwrite")
         self._folder = folder
         own_path = os.path.realpath(Path(folder, NAMES[0]))
@@ -39,10 +40,11 @@ class ReportFiles:
         self.saved: list[str] = []
 
     def save(self, report: Report) -> None:
-        """Replaces both files, each atomically. A report without runs is not saved, so a retry needs no --overwrite."""
-        if not any(result.runs for result in report.results):
+        """Replaces both files, each atomically, if any run has been measured or has failed."""
+        if not report.has_started():
             return
-        names = _INCOMPLETE_NAMES if self._replaces_baseline and not report.is_complete() else NAMES
+        is_accepted = report.is_complete() and not (report.options.has_checks() and report.failures)
+        names = _NAMES_BESIDE_BASELINE if self._replaces_baseline and not is_accepted else NAMES
         paths = [os.path.join(self._folder, name) for name in names]
         texts = msgspec.json.format(msgspec.json.encode(report), indent=1) + b"\n", page_of(report).encode()
         with writing(os.fsencode(self._folder)):
@@ -53,3 +55,12 @@ class ReportFiles:
             with writing(os.fsencode(path)):
                 Path(path).unlink(missing_ok=True)
         self.saved = paths
+
+
+def _has_measurements(folder: str) -> bool:
+    """Returns whether a directory has a report with any run, or other files under a report's names."""
+    json_path = Path(folder, NAMES[0])
+    with contextlib.suppress(InputError):
+        if json_path.is_file():
+            return any(result.runs for result in read_report(str(json_path)).results)
+    return any(os.path.lexists(Path(folder, name)) for name in NAMES)

@@ -27,6 +27,7 @@ from mrcore.errors import OutputExistsError, UsageError, shown
 from mrcore.formats.discovery.inputs import check_unchanged
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.removal import remove_tree
+from mrcore.storage.intermediate import workdir
 from mrcore.version import __version__
 
 
@@ -62,7 +63,7 @@ class Benchmark:
         warnings: Sequence[str] = (),
     ) -> None:
         self._compares_jobs = len(jobs) > 1 and any(job.name for job in jobs)
-        if (options.tolerance or options.require_same_output) and baseline is None and not self._compares_jobs:
+        if options.has_checks() and baseline is None and not self._compares_jobs:
             raise UsageError(
                 "a tolerance or a required output needs a baseline to compare with: add --baseline FILE (baseline=)"
             )
@@ -91,11 +92,9 @@ class Benchmark:
         Raises:
             MrcoreError: the input changed, an argument is unusable, or the report cannot be saved.
         """
-        with (
-            writing(os.fsencode(self._tmp)),
-            tempfile.TemporaryDirectory(prefix="mrcore-bench-", dir=self._tmp) as name,
-        ):
-            work_dir = Path(name).absolute()
+        tmp = os.fsencode(self._tmp)
+        with writing(tmp), workdir.temporary(tmp) as work:  # after kill -9, the next job removes it
+            work_dir = Path(os.fsdecode(work.path)).absolute()
             trials = self._plan(work_dir)
             repeat = self._measured.options.repeat
             for count, index in enumerate(interleaved(range(len(trials)), repeat), 1):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
@@ -20,7 +21,8 @@ from mrcore.runtime.kept_work import KEPT_WORK_START
 _SAMPLING = 0.01
 _BOOKKEEPING = frozenset(map(os.fsdecode, OUTPUT_EXTRAS))
 _TRACEBACK_BYTES = 16_384
-_TRACEBACK_START = "Traceback (most recent call last):"
+# A syntax error has no first line of its own.
+_TRACEBACK = re.compile(r'^(Traceback \(most recent call last\):|  File ").*', re.MULTILINE | re.DOTALL)
 
 
 class Job(NamedTuple):
@@ -145,8 +147,8 @@ class Trial(NamedTuple):
         # A long job offers to resume its finished tasks, but the benchmark removes them with the run's directory.
         message = message.partition(f"; {KEPT_WORK_START}")[0]
         error = self._error(Failure(status, shown(" ".join(message.split())) or "run it by itself to see why"))
-        if _TRACEBACK_START in printed:
-            error.user_traceback = printed[printed.index(_TRACEBACK_START) :]
+        if traceback := _TRACEBACK.search(printed):
+            error.user_traceback = traceback[0]
         return error
 
     def _error(self, failure: Failure) -> FailedRunError:

@@ -142,6 +142,13 @@ def test_without_an_earlier_report_the_first_job_is_the_baseline(bench):
     ]
 
 
+def test_a_job_that_cannot_be_checked_does_not_pass(bench):
+    jobs = "--job 'known=run job.py' --job added=sort in"
+    assert bench(GATE, jobs)[0] == 0
+    status, report = bench(f"{GATE} --tolerance 50%", jobs)
+    assert status == 1 and report["failures"][0].startswith("not in the baseline: added, -j 1: it cannot be checked")
+
+
 def test_an_incomplete_baseline_is_used_with_a_warning(bench):
     baseline = json.loads(Path("base/bench.json").read_text())
     del baseline["results"][0]["runs"][1:]

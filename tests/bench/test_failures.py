@@ -57,6 +57,13 @@ def test_the_others_go_on_if_the_first_job_fails_and_its_status_is_returned(caps
     assert capsys.readouterr().out.splitlines()[3].split() == ["broken", "-j", "1", "FAILED"]
 
 
+def test_a_report_of_nothing_but_a_failure_does_not_block_the_retry(capsys):
+    Path("job.py").write_text("def job(paths)\n")
+    assert bench("-- run job.py in") == 1
+    assert "SyntaxError" in report()["failures"][0] and "    def job(paths)\n" in capsys.readouterr().err
+    assert [bench("-- sort in") for _ in range(2)] == [0, 4]
+
+
 def test_a_setting_that_fails_does_not_stop_the_sweep():
     assert bench("--memory 1MiB,1GiB --fraction 0.5,1 -- wordcount in") == 5
     assert run_counts() == [0, 1, 0, 1] and Path("r/bench.html").read_text().count(">FAILED<") == 2
@@ -87,13 +94,15 @@ def test_a_changed_input_ends_the_benchmark_after_the_table(capsys):
     assert run_counts() == [1, 0] and "1 of 2 runs" in out and "changed" in err.splitlines()[-1]
 
 
-def test_only_a_complete_report_replaces_its_own_baseline():
-    assert bench("-- sort in") == 0
+def test_only_a_complete_report_that_has_passed_replaces_its_own_baseline():
+    assert bench("--job job=sort in") == 0
     baseline = report()
     again = "--overwrite --baseline r/bench.json --tolerance 100000000%"
     assert bench(f"{again} --peer p=false -- sort in") == 1
-    assert report() == baseline and run_counts("bench.incomplete.json") == [1, 0]
-    assert bench(f"{again} --repeat=2 -- sort in") == 0
+    assert report() == baseline and run_counts("bench.new.json") == [1, 0]
+    for _ in range(2):
+        assert bench(f"{again} --require-same-output --job 'job=sort -r' in") == 1
+    assert bench(f"{again} --repeat=2 --job job=sort in") == 0
     assert run_counts() == [2] and sorted(os.listdir("r")) == ["bench.html", "bench.json"]
 
 

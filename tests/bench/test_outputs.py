@@ -165,6 +165,7 @@ def test_an_output_that_names_the_copy_of_a_fraction_is_no_false_alarm():
     checks = "--overwrite --baseline r/bench.json --require-same-output --tolerance 100000000%"
     results = bench(f"{checks} --fraction 0.5,1 -- index a.txt")["results"]
     assert [result["baseline"]["output"]["verdict"] for result in results] == ["unknown", "same"]
+    assert main(shlex.split(f"bench --repeat=1 -j1 {checks} --fraction 0.5 -- index a.txt")) == 1  # nothing is checked
 
 
 def test_a_dataset_is_checked_against_its_baseline():

@@ -18,6 +18,7 @@ import mrcore as mr
 from mrcore.bench.function import bench_function
 from mrcore.cli.main import main
 from mrcore.errors import MrcoreError, SerializationError
+from mrcore.storage.intermediate import workdir
 
 LINES = [b"%d\n" % number for number in random.Random(1).sample(range(1000, 10_000), 100)]
 BURNER = """
@@ -116,7 +117,6 @@ def test_a_failing_or_unpicklable_function_fails_the_benchmark():
         ("-o a.gz/r -- index in", 4, "not a writable directory"),
         ("-o . -- index in", 4, "a report exists"),
         ("--baseline bench.json -- index in", 3, "not a benchmark report"),
-        ("--memory 1MiB -- wordcount in", 5, "wordcount, -j 1, 1MiB failed with status 5"),
         ("--job sort in", 2, "invalid --job number 1: write NAME=COMMAND"),
         ("--job a=sort --job a=index in", 2, "two jobs"),
         ("--job a=sort --peer a=cat in", 2, "both named a"),
@@ -189,3 +189,16 @@ def test_the_command_of_the_guides_ci_job_catches_a_lost_record():
         "| 100 records in 700 bytes | 99 records in 693 bytes | differs | **FAILED** |"
         in Path("summary.md").read_text()
     )
+
+
+def test_the_next_benchmark_removes_the_files_of_a_killed_one(monkeypatch):
+    os.mkfifo("started")
+    peer = "p=echo >started; sleep 1000"
+    program = "import os, mrcore.cli.entry as e; os.sync = int; e.entry()"
+    command = [sys.executable, "-P", "-c", program, "bench", "-qj1", "--peer", peer, "--", "sort", "in/a"]
+    with subprocess.Popen(command) as process:
+        Path("started").read_text()
+        process.kill()
+    assert len(os.listdir("tmp")) == 1
+    monkeypatch.setattr(workdir, "YOUNG_S", -1)
+    assert bench("-- sort in/a") == 0 and os.listdir("tmp") == []

@@ -145,7 +145,7 @@ def _print_results(benchmark: Benchmark, arguments: argparse.Namespace) -> None:
     from mrcore.bench.markdown import markdown_of
 
     report = benchmark.report()
-    if not any(result.runs or result.failure for result in report.results):
+    if not report.has_started():
         return
     with contextlib.suppress(BrokenPipeError):  # a closed pipe must not turn a failure into a success
         write_out(markdown_of(report) if arguments.markdown else _text_of(report))
