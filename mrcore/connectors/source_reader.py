@@ -1,4 +1,9 @@
-"""The types that a :class:`mrcore.StreamSource` returns to a stream: partitions, readers and messages."""
+"""The types that a :class:`mrcore.StreamSource` returns to a stream: partitions, readers and messages.
+
+A source reader distinguishes *pending* (no messages have arrived yet) from *at end* (the server confirms that there are
+none), because Kafka's first polls return nothing even when data is waiting. Without this distinction, draining a stream
+would end it before that data is read, and an outage would make partitions look idle.
+"""
 
 from __future__ import annotations
 

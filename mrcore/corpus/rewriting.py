@@ -3,6 +3,8 @@
 The pass sends each changed text, keyed by the document's position, to the task with the same number in later passes,
 which substitute it for the input text. The function therefore runs once per document, and reports and token shards
 still refer to the document's original file and row.
+
+A full new copy of the corpus would lose these positions.
 """
 
 from __future__ import annotations

@@ -1,4 +1,20 @@
-"""The steps of a corpus job as plain data, and the checks of their options. Plans and task specs contain them."""
+"""The steps of a corpus job as plain data, and the checks of their options. Plans and task specs contain them.
+
+Some code checks for particular classes of steps, and ignores all others:
+
+- If a step changes texts, add its class to ``_check_mark`` and ``_check_rewrites`` in ``mrcore/corpus/checks.py``, like
+  ``Rewrite``.
+- If a step reads other ``columns`` in its filter, add its class to ``_columns_of_steps`` in ``mrcore/corpus/scan.py``
+  and ``_columns_first_read`` in ``mrcore/stages/corpus/passes.py``, like ``Block``.
+- If a step adds ``new_columns``, add its class to ``_columns_of_steps``, ``repeats`` in ``mrcore/corpus/job.py`` and
+  ``batch_columns_read_by`` in ``mrcore/corpus/filters.py``, like ``Classify``.
+- If a step has ``reserved_bytes`` for its pass, add its class to the constructor of ``Scan`` in
+  ``mrcore/corpus/scan.py``, like ``Classify``.
+- If a step calls a user function, add its class to every check that names both ``Score`` and ``Rewrite``, in
+  ``mrcore/corpus/`` and ``mrcore/stages/corpus/``.
+- If a step is a ``DocumentStep`` that a dry run should apply to its sample, add its class to ``_estimate`` in
+  ``mrcore/stages/corpus/extraction_estimate.py``, like ``Mask``.
+"""
 
 from __future__ import annotations
 

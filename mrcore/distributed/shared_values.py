@@ -8,6 +8,9 @@ and the spec holds only its index::
     reference := a msgpack extension of type 1, whose data is the index as a little-endian u32
 
 The encoding does not depend on field names, so adding a field to a spec requires no change here.
+
+Letting a task ask for "all outputs of the previous stage" instead would not help with other large values, and would
+make the task fetch empty files too.
 """
 
 from __future__ import annotations

@@ -3,6 +3,10 @@
 The fork inherits the program's memory, hash seed and ``__main__``, so it runs only mrcore's own code: jobs with user
 functions get spawned workers. In all other respects it behaves like a spawned worker. It keeps only the descriptors
 that ``exec`` would keep, has default signal handlers, and never returns to the program's code or finalizes its objects.
+
+mrcore forks the calling program only if it is small, has a single thread, and has not been patched by a debugger or
+test framework. Other threads might hold locks, and forked workers would keep the program's memory and patches alive. If
+the program cannot be forked, mrcore spawns one worker in a fresh interpreter, and that worker creates the others.
 """
 
 from __future__ import annotations

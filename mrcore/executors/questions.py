@@ -3,6 +3,10 @@
 The parent sends a :class:`Question` instead of an :class:`mrcore.executors.attach.Attach`. The worker replies with the
 process ids of the clones that it created, followed by an :class:`Answer` if a schema or splitters were requested. A
 clone inherits the imported engine and pyarrow (docs/internals/design/scheduling.md).
+
+Jobs without user code import pyarrow with NumPy hidden, because NumPy is slow to import and starts threads. Doing that
+inside a user's Python program would break the program's own use of pyarrow with NumPy. When mrcore is used as a
+library, it therefore reads the input's schema in the template.
 """
 
 from __future__ import annotations

@@ -17,6 +17,10 @@ Subprocesses of user functions must behave as they would in a script, and must e
   worker.
 
 Because a worker adopts orphans, ``os.wait()`` in a user function can return a process that the function did not start.
+
+Finding the subprocesses needs ``/proc``. One can survive if its worker and the ``mrcore`` command are killed at the
+same time. It also survives if it has cleared its environment, and its worker is killed while mrcore is used as a
+library.
 """
 
 from __future__ import annotations

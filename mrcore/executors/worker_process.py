@@ -3,6 +3,9 @@
 A worker is spawned as a fresh interpreter, forked from the program (:mod:`mrcore.executors.program_fork`), or cloned
 from another worker. The thread that starts a worker must outlive it, because the kernel treats that thread's exit as
 the death of the parent (prctl(2), PR_SET_PDEATHSIG).
+
+Workers are cloned with ``CLONE_PARENT`` (``csrc/system/mr_clone.h``). Cloning does not run fork handlers, so the
+creating process must be single-threaded and must never have run user code.
 """
 
 from __future__ import annotations

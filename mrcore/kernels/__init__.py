@@ -17,6 +17,8 @@ Each subpackage except ``python`` wraps the directory of the same name in ``csrc
 directory's C interface, and includes the declarations of ``base``.
 
 All kernels are linked into one shared object, ``_library``. Each is still a separate module, initialized on import.
+
+If they formed a single Cython module, every job would have to initialize every kernel.
 """
 
 import importlib

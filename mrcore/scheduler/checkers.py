@@ -13,6 +13,16 @@ for ``locality_ns`` may steal the task, so that one slow worker cannot keep a jo
 
 If an output is lost after a quorum has agreed on it, its task needs one more attempt, which any worker may run. A
 worker that served readers different bytes is temporarily chosen last.
+
+If the choice depended on free slots or on a hash of the task's name, colluding workers could arrange to check each
+other.
+
+When two workers disagree, the scheduler asks other workers, and never the same worker twice. A malicious worker that
+was asked again could give a different result each time. The task would then look nondeterministic, which would let that
+worker fail any job.
+
+Preventing a primary's bias would require threshold signatures. If the coordinator restarts during a check, that check
+is discarded, because the coordinator would have only the worker's word that it had been chosen.
 """
 
 from __future__ import annotations

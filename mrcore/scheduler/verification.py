@@ -15,6 +15,9 @@ nor fail the job in this way, and that 2 G + 1 answers always decide.
 Otherwise, a worker that disagrees with a quorum is evicted and gets no more tasks of any job. The eviction record
 contains both answers. The outputs stored on that worker stay valid, because other workers agreed on them and readers
 verify the bytes that they fetch.
+
+Workers must agree on everything that a task reports: the output's digest and size, the user's counters, and the results
+used to plan later tasks. If only a checksum of the output were compared, a worker could forge the rest.
 """
 
 from __future__ import annotations

@@ -3,6 +3,9 @@
 A root is a directory or a URL prefix. The service's own state directory is never allowed. The service does not contact
 object stores, so it checks a URL by its text alone. Roots that name servers give no access to any path; see
 :mod:`mrcore.service.allowed_servers`.
+
+The service refuses inputs on a worker's disk (``HOST:PATH``). It cannot resolve symbolic links on another host, so it
+could not check that such a path is allowed.
 """
 
 from __future__ import annotations

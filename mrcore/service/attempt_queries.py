@@ -2,6 +2,8 @@
 
 Rows are processed in chunks to keep numpy's temporary arrays small. No numpy array outlives a call, because a column
 cannot grow while an array views its buffer.
+
+API responses do not grow with the size of a job.
 """
 
 from __future__ import annotations

@@ -3,6 +3,10 @@
 A job stays ``queued`` in the database until the service has seen its record. After a crash, the service starts a
 process for each queued job without a record; if that makes two processes, only the one that claims the record runs the
 job. Nothing depends on being a job's parent process, which only lets the service notice its exit sooner.
+
+A job's process claims its submission with an atomic rename. The service could instead prevent duplicate starts by
+locking a job and passing the lock to the job's process. But if the service crashed between those two steps, the job
+would be reported as crashed although it never ran.
 """
 
 from __future__ import annotations

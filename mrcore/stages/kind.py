@@ -7,6 +7,10 @@ A stage is *fused* if its reducer does all of its work, from the scan to the out
 key-value pairs, and its kind is :class:`mrcore.stages.operators.plan.OperatorChain`.
 
 The defaults here suit a fused stage that has a plain exchange, or whose driver runs any shuffles itself.
+
+When general code needs to know something new about a stage, add a method to ``StageKind`` and name it after what the
+caller needs to know. Look for a suitable existing method first, because ``tests/tidy/test_stage_kinds.py`` limits how
+many there may be.
 """
 
 from __future__ import annotations

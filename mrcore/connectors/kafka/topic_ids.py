@@ -1,4 +1,9 @@
-"""Looks up the IDs of Kafka topics after an outage, without blocking the worker that reads them."""
+"""Looks up the IDs of Kafka topics after an outage, without blocking the worker that reads them.
+
+A stream's position in a Kafka topic includes the topic's ID. Without the ID, the stream would silently continue at its
+old offset in a topic that was deleted and recreated. The position is journaled before the first read, so that
+``start="latest"`` does not move forward after a crash.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,9 @@
 """The functions that create datasets from data frames, Arrow data or dicts.
 
 See :mod:`mrcore.dataflow.readers.frame_tables`.
+
+Because a frame is copied to a temporary file, pushdown, broadcast joins and clusters need no special case, and workers
+do not have to be forked after the frame was created. If the plan is pickled, the pickle includes the file's bytes.
 """
 
 from __future__ import annotations

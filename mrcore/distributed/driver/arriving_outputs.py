@@ -3,6 +3,9 @@
 Most outputs are fetched from the workers that hold them. A worker that shares a file system with the driver puts its
 output in the directory before it reports the task as done. The file then only has to be renamed from the attempt's name
 to the task's. For a part that a task uploaded to an object store, only the receipt is transferred.
+
+The driver does sync its own copy of a job's result. It writes the data to disk as it arrives, and keeps only about the
+last 16 MiB of each output file in the page cache.
 """
 
 from __future__ import annotations

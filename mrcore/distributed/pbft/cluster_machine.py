@@ -18,6 +18,9 @@ that this key is current before they vote for the request (:meth:`ClusterMachine
 
 **A bug** that a request triggers affects all replicas alike. They skip the request and start a new incarnation. The
 requests of its batch are then run one at a time, so that those of other clients are not lost.
+
+Because of the hash of the output, any nondeterminism keeps the replicas from agreeing on a checkpoint, which makes it
+visible in tests.
 """
 
 from __future__ import annotations

@@ -3,6 +3,12 @@
 A log is bootstrapped only once. A coordinator that has lost its log must not start again under its old name: it could
 vote twice in a term, or for a leader that lacks committed entries. The same holds if it has lost only the end of its
 log, which only the leader of that time can tell. So its refusal is recorded next to the log.
+
+A Raft group can start for the first time only when all its members are up. If a majority were enough, two members with
+empty disks could start a fresh log and override the existing log of the third.
+
+A follower that has lost only the end of its log is refused, although the leader could send it the missing entries. It
+may have forgotten a vote as well, and catching up would hide that its disk cannot be trusted.
 """
 
 from __future__ import annotations

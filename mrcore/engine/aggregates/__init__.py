@@ -17,6 +17,10 @@ Start with this module, which has the protocol and the simple aggregates such as
   ``column_fallbacks`` (kernel semantics in Python) and ``delegation`` (expression methods).
 
 Native grouping of rows is in :mod:`mrcore.kernels.groupby`.
+
+Because stored states are combined by concatenating their bytes, the shuffle does not need to understand them. When
+Python code handles a native aggregate, it keeps the state in its native encoding. There is thus no second
+implementation that could disagree with the native one.
 """
 
 from __future__ import annotations

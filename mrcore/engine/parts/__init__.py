@@ -12,6 +12,15 @@ Start with :class:`Part`.
 - Helpers: ``range_writer``, ``write_behind`` and ``key_rows``.
 
 The underlying files are implemented in :mod:`mrcore.storage`.
+
+To add a writer, use ``column_part`` as a model:
+
+1. To write rows, subclass ``RowPart`` and implement ``_open``, ``_append`` and ``_finish``. Rows from Python functions
+   arrive as CSV, which ``RowPart`` parses into column batches for you. To write raw bytes, subclass ``Part`` instead.
+2. If several tasks may write pieces of one file, implement ``append_file``, which appends a piece. To support outputs
+   with a row limit, implement ``append_first``, which appends only the first N records of a piece.
+3. Add the writer to ``WRITERS`` in ``mrcore/engine/parts/__init__.py``, and return its name from ``PartWrite.kind``.
+4. To test the writer, add it to ``KINDS`` in ``tests/engine/parts/test_open_part.py``.
 """
 
 from __future__ import annotations

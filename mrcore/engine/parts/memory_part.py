@@ -2,6 +2,9 @@
 
 Like a file, the part appears under its path only when it is complete. An attempt that fails or is cancelled therefore
 leaves nothing. The rows belong to the caller's result, which the memory budget does not cover.
+
+A task in a worker writes an Arrow file instead, which the calling process reads into memory once. Memory-mapping the
+file would save that copy, but the deleted file would then occupy disk space for as long as the data frame exists.
 """
 
 from __future__ import annotations

@@ -9,7 +9,14 @@ fails, once it has failed twice. That takes two passes for each bad record, so i
 
 Only the first failure of a pass is certain. A bad record may leave a function's state broken, so that good records fail
 after it. Some suspects are therefore confirmed alone, and if one of them succeeds, the task falls back to restarting.
-``docs/internals/design/python-functions.md`` has the reasons and the limits.
+
+The records most likely to show a broken state are run alone: the first with each class of exception and place in the
+code, and the last and a middle one of the longest runs of failures. If a record does not fail again, these checks are
+repeated with all good records, which a check for duplicates needs. Then only the first record of each run is tried,
+which suits a function that remembers its previous line. If that fails too, the task restarts for each bad record.
+
+This is evidence, not proof; ``docs/guides/malformed-rows.md`` says what it can miss. Proof needs a copy of the state
+before each failure. A fork gives one, but takes over a millisecond, and shares connections and files with its parent.
 
 A class with a ``teardown`` may emit what discarded passes have left in globals. Each further search of its task runs in
 a new worker, which takes over the findings so far (:mod:`mrcore.engine.python.skip_progress`).

@@ -14,6 +14,9 @@ tasks have changed. It misses data in library objects, and in modules that a fun
 A ``teardown`` that only adds to counters keeps its worker and its model, because such counts are usually kept in
 ``self``. If it reads a changed global, a script's definitions are reloaded. That and any other ``teardown`` that reads
 a changed global without emitting pairs gets a note.
+
+A combiner still runs after the ``teardown`` of its map task, and may leave counts that the ``teardown`` of a reduce
+task would emit. Such a worker therefore hands back its first reduce task, which does not count as a failed attempt.
 """
 
 from __future__ import annotations

@@ -14,6 +14,12 @@ value before a filter sees it. Nested columns are decoded by :mod:`mrcore.engine
   pyarrow and DuckDB do not write it by default.
 - pandas' ``RangeIndex`` is passed to the scan as a generated delta-encoded page, so filters, splits and pruning treat
   it like any other column.
+
+A row group with lists is never divided among tasks, because its page headers do not give row counts. If the scan meets
+an invalid value, pyarrow reads the rest of the row group and reports the error.
+
+Work is divided among tasks by the number of bytes that will be decoded, and not by file offsets. Once unused columns
+and row groups are skipped, offsets say little about the amount of work.
 """
 
 from __future__ import annotations

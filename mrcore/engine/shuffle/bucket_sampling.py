@@ -6,6 +6,9 @@ The splitters depend only on the input and the number of parts. The boundaries o
 independent of workers and memory, and a resumed job computes the same splitters as its first run. Any change to the
 sample must increment ``TEXT_REVISION`` in :mod:`mrcore.runtime.identity`. Where the splitters decide no such boundary
 (``Layout.is_free``), they are chosen to balance the work of the reduce tasks instead of their keys.
+
+An object in a store is sampled at the same offsets as a local file, so that the output is the same, even though each
+offset costs a request.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 A type follows from the physical type, its annotation, and the Arrow schema that many writers store under the key
 ``ARROW:schema``. Only flat columns of common types are recognized; for any other, the caller falls back to pyarrow. The
 numeric constants come from ``parquet.thrift`` and Arrow's ``Schema.fbs``.
+
+An unknown type is never guessed, because output types and stored stream state depend on the exact type.
 """
 
 from __future__ import annotations

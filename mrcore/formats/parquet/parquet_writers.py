@@ -3,6 +3,9 @@
 Statistics are used only if the writer is known to compute them correctly. A writer's bug silently loses rows, whereas
 ignoring statistics only costs time. Each entry of :data:`_WRITERS` cites the bugs that limit it. "Measured" means that
 the statistics in files from these releases were compared with the files' values.
+
+Listing the faulty writers instead would mean trusting every new writer, and several writers produced wrong statistics
+for years.
 """
 
 from __future__ import annotations

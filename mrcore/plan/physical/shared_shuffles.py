@@ -3,6 +3,10 @@
 A text is thus read once even if one sink writes its word counts to part files, a second collects them as a list, and a
 third takes the most frequent words. Data that is the same in every iteration of a loop is also shuffled once. Otherwise
 ``links.union(ranks).group_by_key()`` and ``links.join(ranks)`` would shuffle the links in each iteration.
+
+A user function after a shared shuffle may process the data more than once, because each sink must write the same bytes
+as if it had run alone. For example, the function runs twice if one sink writes 4 part files and another writes 8. Sinks
+with the same number of part files share one run, and so do all sinks that need an ordered result.
 """
 
 from __future__ import annotations

@@ -3,6 +3,13 @@
 Corpus steps read and write whole files and preserve their records byte for byte, so a plan is split at each such step.
 The subplan before a split writes files as its stage's output. The subplan after it scans them like input files, under a
 path that begins with :data:`mrcore.formats.discovery.paths.INTERMEDIATE`.
+
+When several tasks write pieces of one intermediate file, the pieces are joined before the next stage reads them. This
+costs a copy, but the number of pieces depends on the number of workers. If later stages read the pieces directly, their
+output files and random samples would depend on it too.
+
+If a word count or a sort of lines follows the corpus steps, the driver chooses key ranges for it by sampling the files
+that the corpus steps wrote. On a cluster, the driver must therefore fetch those files from the workers.
 """
 
 from __future__ import annotations

@@ -11,6 +11,10 @@ not happen: a predicate must never fail on a row that a join or an earlier filte
 predicate (:mod:`mrcore.plan.rewrite.purity`) therefore moves freely; see :class:`_Effect` for the others.
 
 Each step handles a bounded number of predicates, and substitution never makes one large, so planning time is linear.
+
+A filter on a float grouping key moves below the grouping only if it is a plain comparison, such as ``key > 1.5``.
+``0.0`` and ``-0.0`` fall into the same group, so a filter that can tell them apart might remove only part of that
+group.
 """
 
 from __future__ import annotations

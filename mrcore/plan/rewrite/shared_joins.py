@@ -2,6 +2,8 @@
 
 One consumer's filters and later joins cannot move below rows that other consumers also read. A copy costs another
 Parquet scan and the hash tables of the smaller inputs, but is optimized as if its consumer were the only one.
+
+A join gets copies if it keeps most rows of a large Parquet table and has at most three consumers.
 """
 
 from __future__ import annotations

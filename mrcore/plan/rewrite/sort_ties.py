@@ -4,6 +4,9 @@ A sort is stable, so its ties expose the order of the joins below it: by key, th
 deliver that order, every join would have to sort its rows, and none could be reordered. Instead, the rows carry the
 values that define the order: the keys of joins and aggregations, and each row's position in its files. The joins can
 then be reordered and broadcast, like joins that feed a sum.
+
+The rule does not handle JSON lines, nested columns, right and full joins, sorts that write an output directory, or jobs
+with ``skip_bad``.
 """
 
 from __future__ import annotations

@@ -12,6 +12,12 @@ See ``docs/internals/design/stores.md``. An unfinished job has these objects::
 An object belongs to mrcore only if it has one of these names or a manifest lists it, and the sink deletes no other
 object. The scheduler's journal and the intermediate files are in a local directory, which is named after the URL and
 stores the work ID. A run that resumes the job on another machine takes over that ID.
+
+A resumed run takes over the directory in ``_work/`` that holds the earlier run's uploads. A driver that has lost its
+lease therefore deletes nothing there, because its successor may be using those files.
+
+A resumed run trusts the work files on its local disk only if the job's most recent run wrote them. If the job has run
+elsewhere since, it starts from the journal in the store instead.
 """
 
 from __future__ import annotations

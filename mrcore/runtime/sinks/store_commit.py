@@ -5,6 +5,9 @@
 3. Delete the remaining old objects, and write the manifest and ``_SUCCESS``.
 
 The staged parts remain until the end, unless the store renames them, so a commit can be retried from any point.
+
+To avoid starting a commit that it cannot finish, the driver checks that the store can copy objects. It copies a tiny
+object before any task runs, and again just before it deletes the old ``_SUCCESS``.
 """
 
 from __future__ import annotations

@@ -5,6 +5,16 @@ Each run writes a series of batches, ``journal-RUN-N.tmp`` (``docs/reference/for
 batch repeats all earlier entries that are still valid, and only the series with the highest RUN is read. A late write
 by a driver that has lost the lease therefore has no effect. Batches are written in order, so a receipt is never stored
 without the planning decisions that led to it.
+
+A background thread writes the store's journal in batches, and checks before each batch that the job still holds its
+lease on the output. The pause between batches grows from 2 ms to 5 s. This limits both the number of journal objects
+that a resumed run must read, and the work that a crash can lose.
+
+If all the part files of a step (a set of tasks submitted together) are uploaded, a resumed run skips the whole step,
+including its map tasks.
+
+If only some of a stage's output files were uploaded, a resumed run recomputes all the lost intermediate files that the
+stage reads. That includes files that only the uploaded outputs needed.
 """
 
 from __future__ import annotations

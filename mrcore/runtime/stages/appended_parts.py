@@ -2,6 +2,11 @@
 
 The copy, the checksum and the disk then work beside the tasks, instead of after them as in :mod:`.joined_parts`. The
 pieces stay until the job ends, so a resumed job builds its parts from them again.
+
+Concatenating after the last task would leave the disk idle until then. A local text stage with one part file, or with
+at most three workers, therefore has about four reduce tasks for each worker, in key order. The driver appends each
+piece, updates the checksum and starts the writeback while later tasks still run. With more workers and parts, the
+driver would not keep up, so tasks concatenate in parallel.
 """
 
 from __future__ import annotations

@@ -22,6 +22,9 @@ On a cluster, a task fetches only its range. With result verification it fetches
 partitions have digests. The driver concatenates the pieces of plain part files as it fetches them. For compressed
 output, object stores, datasets and very large inputs, tasks concatenate them, which sends the output over the network
 once more.
+
+Using more hash partitions instead of key ranges would change the order of the records, and with it the result of a
+later ``first`` or stable sort.
 """
 
 from __future__ import annotations

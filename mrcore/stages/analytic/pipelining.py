@@ -3,6 +3,8 @@
 The window's stage then defers its last phase, and each map task of the next stage computes the rows that it would
 otherwise have read. The choice is made at run time, because it depends on the workers and the memory. It never affects
 the result.
+
+Because the choice is made so late, ``explain()`` still shows two stages.
 """
 
 from __future__ import annotations

@@ -1,4 +1,12 @@
-"""Runs the passes and shuffles of ``dedup()`` that compare whole documents, or single lines or paragraphs."""
+"""Runs the passes and shuffles of ``dedup()`` that compare whole documents, or single lines or paragraphs.
+
+MinHash signatures are not saved for later jobs. When ``--against`` compares new documents with an earlier corpus, it
+computes that corpus's signatures again, which is as fast as near deduplication itself. Stored signatures would also
+prevent any change to how text is split into words.
+
+Unlike exact deduplication of documents, removing duplicate lines and paragraphs needs a sort, because a document can
+have any number of them.
+"""
 
 from __future__ import annotations
 

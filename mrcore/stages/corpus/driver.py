@@ -1,6 +1,9 @@
 """The driver side of a corpus stage: prepares each filter in turn, and then writes the output.
 
 :mod:`mrcore.stages.corpus.passes` runs the tasks, and describes the records that they exchange.
+
+In the last pass of a local corpus job, tasks only start the writeback of their files, and the driver syncs these before
+it publishes them. A worker therefore does not wait for the disk before its next task.
 """
 
 from __future__ import annotations

@@ -21,6 +21,9 @@ Design notes:
   join materializes its rows. Otherwise a long loop would keep the files of every iteration.
 - A shuffle that the joins of a loop share runs only when the first of them needs it, and never if all their tables fit
   in memory.
+
+A resumed job keeps the first run's size limit for join hash tables. A different limit could change the join strategy
+and therefore the job's sequence of steps, and the journal identifies steps only by their number.
 """
 
 from __future__ import annotations

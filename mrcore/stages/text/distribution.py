@@ -3,6 +3,14 @@
 Map tasks distribute records to buckets by key range, and reduce tasks sort each bucket once. Each reduce task takes
 consecutive buckets, so the number of tasks can match the slots rather than the part files. If several tasks write
 pieces of one part file, the driver appends these as they arrive, or tasks concatenate them afterwards.
+
+The text of a column in JSON or Parquet uses this shuffle too. Only the start of a compressed file or a row group can be
+sampled, so scripts that the sample lacks get buckets as well. If the sampled rows are sorted by their keys, the sample
+says nothing about the rest, and the job uses sorted runs. So does a job with several ordered part files, whose
+boundaries must stay those of earlier releases.
+
+A line sort needs no concatenation step. It knows the size of each task's output in advance, so its tasks write directly
+at their offsets in the output file.
 """
 
 from __future__ import annotations

@@ -17,6 +17,8 @@ last batches, which no later batch marks as durable, looks like a torn tail even
 cannot always distinguish the two, as Alagappan et al. prove in "Protocol-Aware Recovery for Consensus-Based Distributed
 Storage", ACM TOS 14(3), 2018. An empty batch at the end narrows the gap: it marks everything before it as durable, and
 has no records of its own to lose.
+
+Streams do not wait for every sync, so several batches may be unsynced at once.
 """
 
 from __future__ import annotations

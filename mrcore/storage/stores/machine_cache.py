@@ -7,6 +7,9 @@ could read the process's environment anyway. A server would need a thread, and w
 busy or stopped. If the system lacks any of these features, each process computes its own values.
 
 Only workers take values from other processes, so a new driver never starts with the values of an older one.
+
+Inheriting the values from a parent would not work: local workers start before a bucket's address is known, and Dask and
+Ray workers have no common parent.
 """
 
 from __future__ import annotations

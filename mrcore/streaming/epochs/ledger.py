@@ -16,6 +16,10 @@ The runtime passes each event to the ledger and executes the returned actions in
 5. If a sink is a server, epochs are published in the background. While one is *in flight*, its checkpoint cannot
    complete, and the next epoch is read, cut and staged, but not journaled. An epoch that serves a request for offsets,
    a stop, a drain or a replay is always published synchronously.
+
+A stream that keeps up with its input holds the next epoch open until the current commit is expected to finish. Rows
+that arrive during the commit can then go out with the very next commit. If the epoch closed earlier, they would have to
+wait for the one after that.
 """
 
 from __future__ import annotations

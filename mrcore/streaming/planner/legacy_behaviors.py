@@ -3,6 +3,19 @@
 Most of them are rewrites of the plan, which :mod:`mrcore.dataflow.unbounded.resumed_streams` applies at every start.
 The rewriters are in ``legacy_steps``, ``legacy_expressions`` and ``legacy_folding``. No other module compares the
 version with which a stream began. :mod:`mrcore.streaming.conversion` has another job: it converts stored bytes.
+
+To add a behavior:
+
+1. Raise ``VERSION`` in ``mrcore/streaming/runner/state_folder.py``, as for any stored format
+   (``docs/internals/extending.md``), unless it was already raised since the last release.
+2. Write a function that turns today's plan into the old one, in ``legacy_steps.py`` or ``legacy_expressions.py``.
+3. Add a ``Behavior`` with the new version, that function, and a note that tells users how to get the new behaviour. Put
+   it into ``BEFORE_COLUMNS`` or ``AFTER_COLUMNS``. If the difference is not in the plan, omit the function, and call
+   the behaviour's ``applies_to`` where the difference arises.
+4. Add a case to ``tests/compatibility/``, with a state that the last release has written.
+
+Decide by the version, not by searching the text of the stored steps or program. If a rewrite needs more than the plan
+holds, declare a field for it. A node's ``__dict__`` is lost whenever the node is rebuilt.
 """
 
 from __future__ import annotations

@@ -6,6 +6,12 @@ there.
 
 A difference is an error if a followed file was modified, because the user can restore the file. In a stream without
 user functions or message sources, that is the only possible cause.
+
+When a replay produces different rows, the journal keeps the checksum of the original rows, because a delayed commit of
+those rows may still reach the sink. A cursor therefore shows which version the sink has.
+
+mrcore could store a copy of all output rows, and resend that copy after a crash instead of the recomputed rows. Sinks
+would then never see a difference, but every row would be written twice.
 """
 
 from __future__ import annotations

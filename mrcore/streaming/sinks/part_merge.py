@@ -8,6 +8,18 @@ Each part of an operator's rows is sorted. Its worker stages the sort keys next 
 
 The journal has no checksum of the keys: a replay gives the same order, but the keys depend on how input was batched.
 Files without keys stay as they are: rows that pass straight through, and the epochs of earlier releases.
+
+``flat_map``, ``explode`` or a join with a table can turn one row into several. If a later operator such as
+``process()`` sorts these rows, they all have the same sort key. Because one worker produced them all, mrcore breaks the
+tie by the order in which that worker emitted them.
+
+A replay must repeat the original row order, because a sink may have committed only the first N rows of an epoch.
+Releases up to 0.11.0 neither merged the workers' output nor broke ties, so their epochs are replayed without those
+steps. A flag in the journal tells the two kinds of epochs apart.
+
+Partitioning windows by key alone would keep each key's rows in order, but a sink may use a different key, such as a
+Kafka message key. Storing the sort key as an extra column would keep existing streams from matching the plans and
+output checksums in their saved state.
 """
 
 from __future__ import annotations

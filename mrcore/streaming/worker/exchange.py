@@ -5,6 +5,12 @@ closes, each worker writes its records to its own file, divided by key into *par
 all files, and then closes the next operator. The files are anonymous and are overwritten at the end of the next epoch,
 so the data rarely reaches the disk, yet may be larger than memory. ``docs/internals/design/streams.md`` explains the
 design.
+
+Workers do not send each row straight to the worker that owns its key, because that would need continuous exchanges
+instead of one per epoch. It would pay off only when nearly all keys are distinct, and in that case one worker is faster
+than several anyway.
+
+Unlike sockets or shared memory, anonymous files cannot deadlock, and leave nothing behind.
 """
 
 from __future__ import annotations
