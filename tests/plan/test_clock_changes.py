@@ -118,6 +118,7 @@ def test_a_period_whose_start_is_skipped_begins_with_the_change():
 @in_each_zone
 @pytest.mark.parametrize("method", ["month_start", "month_end"])
 def test_month_start_and_end_agree_with_polars(zone, method):
+    # Polars fails if the result is a local time that occurs twice or not at all, so those hours are left out.
     moments = [moment for moment in moments_in(zone) if clock(zone, moment).hour != {BERLIN: 2, HAVANA: 0}.get(zone)]
     values = computed(zone, moments, {method: getattr(col("ts").dt, method)()})[method]
     assert values == in_polars(zone, moments, getattr(pl.col("ts").dt, method)())
@@ -152,6 +153,8 @@ def test_a_result_out_of_range_names_its_row(tmp_path):
 @in_each_zone
 def test_rolling_frames_begin_at_the_offsets_that_polars_computes(zone):
     """Frames begin where offset_by() of Polars says. Its rolling_sum_by() misses rows where that goes backwards."""
+    # In Polars, a frame never begins before that of the previous row. Its rolling functions also take the days of a
+    # timedelta for calendar days, whereas a timedelta has a fixed length here.
     moments = moments_in(zone)
     sizes = ("2h", "24h", "1d", "1d12h", "1w", "1mo", "1mo1h")
     sums = {size: col("n").rolling_sum_by("ts", size) for size in sizes}
@@ -164,6 +167,8 @@ def test_rolling_frames_begin_at_the_offsets_that_polars_computes(zone):
 
 @in_each_zone
 def test_daily_groups_and_windows_follow_local_days(zone):
+    # The groups are compared with truncate(), because group_by_dynamic() of Polars advances in fixed steps from its
+    # first window. Its "2h" windows therefore begin at odd hours after a clock change.
     moments = moments_in(zone)
     rows = table(mr, zone, moments)
     starts = Counter(in_polars(zone, moments, pl.col("ts").dt.truncate("1d")))
