@@ -114,4 +114,18 @@ DELIBERATE = [
         program=r"\.(mask|rewrite|quality)\(|\.dedup\(.*of=|\.decontaminate\(",
         aspect=r"_report\.json .*\.remaining_text\.|_manifest\.json \.reports\.\d+\.(records|bytes|xxh3)",
     ),
+    Change(
+        "a JSON key from after the sample survives a sort or a join into a typed file, where it was dropped",
+        example="",
+        program=r"late_key\.jsonl.*\.(sort|join)\(.*\.write_(ipc|parquet)\(",
+        aspect=r"^(counter bytes_out|bytes |(arrow )?schema |content |\w+ of result$)|\.parts\.\d+\.(bytes|xxh3)",
+    ),
+    Change(
+        "a grouping key of true and false in text can be compared with a bool, where that was refused",
+        example="",
+        program=r"group_by\('paid'.*col\('paid'\) == (True|False)",
+        aspect="^error$",
+        earlier="^UsageError$",
+        today="^None$",
+    ),
 ]

@@ -62,6 +62,12 @@ def printed(start: str) -> str:
 
 
 @pytest.fixture
+def tmp_path(tmp_path_factory):
+    """Has a short name, because mrjob's local runner puts a Unix socket below it, whose path may have 107 bytes."""
+    return tmp_path_factory.mktemp("job")
+
+
+@pytest.fixture
 def bash(tmp_path):
     """Runs a script in a folder with the inputs and the recipe's files."""
     for name in "in", "tmp":
