@@ -45,7 +45,7 @@ TRIAL_PASSES = 9
 def bench(folder: Path, text: Path, changes: dict[str, Any], *options: str) -> dict[str, Any]:
     """Benchmarks a version of the job, and returns its result."""
     (folder / "job.py").write_text(JOB.format(**UNCHANGED | changes))
-    command = [sys.executable, "-m", "mrcore", "bench", "-q", "-o", "now", "--overwrite", *options]
+    command = [sys.executable, "-P", "-m", "mrcore", "bench", "-q", "-o", "now", "--overwrite", *options]
     finished = subprocess.run([*command, "--", "run", "job.py", text], cwd=folder, capture_output=True, text=True)
     report = json.loads((folder / "now/bench.json").read_text()) if finished.returncode in (0, 1) else {}
     if report.get("version") != 1:

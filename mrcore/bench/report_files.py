@@ -51,9 +51,10 @@ class ReportFiles:
             os.makedirs(self._folder, exist_ok=True)
         for path, text in zip(paths, texts, strict=True):
             replace_file(os.fsencode(path), text)
-        for path in set(self.saved) - set(paths):
-            with writing(os.fsencode(path)):
-                Path(path).unlink(missing_ok=True)
+        for path in self.saved:
+            if path not in paths:
+                with writing(os.fsencode(path)):
+                    Path(path).unlink(missing_ok=True)
         self.saved = paths
 
 
