@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Mapping, Sequence
 
@@ -71,8 +72,14 @@ def _result_of_job(job: Job, results: Sequence[Result]) -> Result | None:
         [result for result in results if job.name and result.setting.name == job.name]
         or [result for result in results if result.setting.job == job.title]
         or [result for result in results if _differs_only_in_file(job, result.setting.job)]
+        or [result for result in results if _without_projections(result.setting.job) == _without_projections(job.title)]
     )
     return matches[0] if matches else None
+
+
+def _without_projections(title: str) -> str:
+    """Returns the title of a dataset without its projections, some of which mrcore inserts in only some releases."""
+    return re.sub(r"\.(select|with_columns)\b", "", title) if re.fullmatch(r"[\w.]+", title) else title
 
 
 def _differs_only_in_file(job: Job, title: str) -> bool:

@@ -176,3 +176,13 @@ def test_a_dataset_is_checked_against_its_baseline():
     report = counts.filter(lambda pair: pair[0] != b"a").bench("r", workers=1, repeat=1, **checks)
     (failure,) = report["failures"]
     assert failure.endswith("1 record in 4 bytes, against 2 records in 8 bytes")
+
+
+def test_a_dataset_matches_the_title_that_0_12_0_gave_it():
+    Path("a.csv").write_text("day\n2024-01-02\n2024-01-01\n")
+    rows = mr.read_csv("a.csv").sort_by("day")
+    report = rows.bench("base", workers=1, repeat=1)
+    report["results"][0]["setting"]["job"] = "read_csv.sort_by"
+    Path("base/bench.json").write_text(json.dumps(report))
+    (result,) = rows.bench("r", workers=1, repeat=1, baseline="base/bench.json")["results"]
+    assert result["baseline"]["output"]["verdict"] == "same"
