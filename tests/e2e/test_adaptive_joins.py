@@ -176,7 +176,7 @@ def test_an_int_that_leaves_its_range_is_an_error(tables):
 
 @pytest.mark.slow
 def test_a_resumed_job_repeats_a_join_whose_order_of_rows_has_come_to_matter(tables, monkeypatch):
-    joined = tables[0].join(tables[1].where(mr.col("paid") < 60), on="id").select("day", "paid")
+    joined = tables[0].join(tables[1].where(mr.col("paid") < 60), on="id").select("id", "paid")
     run = StageSteps.run
     workers = mr.Local(workers=1)
 
@@ -187,9 +187,9 @@ def test_a_resumed_job_repeats_a_join_whose_order_of_rows_has_come_to_matter(tab
 
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
         patch.setattr(StageSteps, "run", interrupted)
-        written(joined.sort_by("day", "paid"), monkeypatch, "mapped", "out", executor=workers)
-    text, _ = written(joined.sort_by("day"), monkeypatch, "mapped", "out", executor=workers, resume=True)
-    assert text.splitlines() == written(joined.sort_by("day"), monkeypatch, "mapped", "whole")[0].splitlines()
+        written(joined.sort_by("id", "paid"), monkeypatch, "mapped", "out", executor=workers)
+    text, _ = written(joined.sort_by("id"), monkeypatch, "mapped", "out", executor=workers, resume=True)
+    assert text.splitlines() == written(joined.sort_by("id"), monkeypatch, "mapped", "whole")[0].splitlines()
 
 
 BETWEEN_STAGES = {

@@ -113,7 +113,8 @@ class Place:
         self.folder = folder
         self.options = options
         self.prefix = prefix  # of the output
-        self.environment = {**(environment or os.environ), "PYTHONPATH": str(Path(__file__).parents[2])}
+        # For folder_store. The root of the checkout would hide an installed mrcore.
+        self.environment = {**(environment or os.environ), "PYTHONPATH": str(Path(__file__).parents[1] / "stores")}
 
     def run(self, *words):
         command = [sys.executable, "-P", watched_driver.__file__, "tasks.log", *words]

@@ -2,7 +2,8 @@
 
     python watched_driver.py LOG ARGUMENT...
 
-The store's objects are the files under ``store/`` in the current directory.
+The store's objects are the files under ``store/`` in the current directory. ``tests/stores`` must be on
+``PYTHONPATH``, so that workers find the store's class too.
 """
 
 import os
@@ -13,10 +14,11 @@ import mrcore as mr
 
 
 def main(log):
+    from folder_store import FolderStore
+
     from mrcore.cli.entry import entry
     from mrcore.executors.job_events import AttemptBegan, AttemptEnded
     from mrcore.runtime.job_control import JobControl
-    from tests.stores.folder_store import FolderStore
 
     say = JobControl.say
     log_fd = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
