@@ -20,7 +20,7 @@ REFUSED = {
 }  # fmt: skip
 NO_TEXT = {"base64_codec", "bz2_codec", "hex_codec", "quopri_codec", "idna", "rot_13", "uu_codec", "zlib_codec"}
 NO_TEXT |= {"undefined"}
-ELSEWHERE = {"mbcs", "oem", "aliases"}
+ELSEWHERE = {"mbcs", "oem", "aliases", "_win_cp_codecs"}
 NAMES = sorted({module.name for module in pkgutil.iter_modules(encodings.__path__)} - ELSEWHERE)
 
 
