@@ -130,6 +130,7 @@ def interrupt(monkeypatch, docs, split, step_name, task_count):
         docs.write_like("out/", split=split, executor=mr.Local(workers=1))
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("damage", ["none", "zeros", "cut", "removed"])
 @pytest.mark.parametrize(
     ("suffix", "pattern", "point"), [("", "output-*", ("write", 4)), (".gz", "kept-*", ("compare", 1))]

@@ -63,6 +63,7 @@ def test_several_fields_are_joined(shell, file_of):
     assert shell.run("dedup", "--field", "instruction,otput", path, "-o", "new").failed(3, "otput")
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("words", ["mask", "dedup --of lines", "quality --rules c4"])
 @pytest.mark.parametrize("field", ["messages", "a,b"])
 def test_rewriting_steps_refuse_chats_and_multiple_fields(shell, file_of, words, field):

@@ -15,6 +15,7 @@ from mrcore.bench.measure import measure
 pytestmark = pytest.mark.usefixtures("here")
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     ("words", "status", "said"),
     [

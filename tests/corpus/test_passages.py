@@ -141,6 +141,7 @@ def test_a_document_lists_its_first_cuts_and_counts_all():
     assert (line["value"], line["bytes"], len(line["ranges"]), line["partial"]) == (700, 700, 64, True)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("options", [{}, {"keep": "none"}, {"keep": "longest"}, {"max_copies": 9}])
 @pytest.mark.parametrize("unit", ["0 ", "水", "ก\u0e31", "No. "])
 def test_one_repeated_unit_needs_no_large_shuffle(unit, options):

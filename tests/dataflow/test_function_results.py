@@ -64,6 +64,7 @@ class Passes(mr.MapReduce):
         return [line]
 
 
+@pytest.mark.sampled(2)
 @BOTH
 @pytest.mark.parametrize("job", [CountsInMap, CountsInReduce, CombinesAndCountsInReduce])
 def test_none_gives_nothing_in_a_class_with_a_teardown(lines, job, executor):
@@ -187,6 +188,7 @@ SHUFFLES = {
 }
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("value", [1, 0.1])
 @pytest.mark.parametrize("shuffle", SHUFFLES.values(), ids=SHUFFLES)
 def test_a_shuffle_takes_a_list_of_two_items_as_a_pair(shuffle, value):

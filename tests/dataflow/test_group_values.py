@@ -52,6 +52,7 @@ def reduced(function, **members):
     return PAIRS.map_reduce(job).collect(INLINE)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("look", LOOKS.values(), ids=LOOKS)
 def test_a_group_reaches_the_next_function_whole(look):
     def passing(pair):
@@ -203,6 +204,7 @@ def sharing(values):
     return SHARING["takewhile"](values)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("read", SHARING.values(), ids=SHARING)
 def test_a_loop_inside_a_loop_advances_the_same_iterator(read):
     def reduce(self, key, values, ctx):

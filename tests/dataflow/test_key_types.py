@@ -136,6 +136,7 @@ def test_types_that_do_not_mix_fail_also_if_no_task_sees_both(tmp_path, keys, sa
         numbered(tmp_path / "in", keys).reduce_by_key(mr.Sum()).write_tsv(tmp_path / "out", **BY_FILE)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("keys", "column", "lines"),
     [

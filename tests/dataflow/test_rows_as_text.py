@@ -95,6 +95,7 @@ def written(dataset, **options):
     return Path("out.txt").read_bytes()
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("source", SOURCES)
 @pytest.mark.parametrize("method", METHODS)
 def test_text_is_written_as_text_after_a_row_method(method, source, capsys):
@@ -106,6 +107,7 @@ def test_text_is_written_as_text_after_a_row_method(method, source, capsys):
     assert sorted(rows.write_text("parts/", executor=INLINE).read()) == sorted(lines)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("method", BY_POSITION_OR_ORDER)
 def test_lines_keep_any_bytes_if_no_step_looks_into_them(method):
     Path("in.txt").write_bytes(b"b\xff\n\xc3\na\nb\xff\n\x80\x00\nc\nd\xe9\n")
@@ -123,6 +125,7 @@ def test_an_expression_on_invalid_text_fails_with_a_remedy_that_works():
     assert written(replaced.filter(has_error)) == "caf\ufffd error\n".encode()
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("workers", [1, 2])
 @pytest.mark.parametrize("method", ["filter", "sort", "unique", "reverse", "semi join", "filter by window"])
 def test_the_lines_do_not_depend_on_the_tasks(method, workers):

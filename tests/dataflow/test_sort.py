@@ -32,6 +32,7 @@ def path(tmp_path):
     return tmp_path / "in"
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("flags", ORDERS)
 def test_both_tiers_give_the_lines_of_the_command(shell, path, flags):
     expected = shell.run("sort", *flags.split(), str(path)).out.split(b"\n")[:-1]

@@ -29,6 +29,7 @@ STEPS = {
 }
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("body", BODIES)
 @pytest.mark.parametrize("step", STEPS)
 def test_it_is_like_a_named_column(step, body):

@@ -85,6 +85,7 @@ def test_ngrams_across_lines_refuse_what_needs_utf8(read):
         read("é a\nb", "latin-1").ngrams(2, stop_words=["é"], cross_lines=True)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("pattern", [r"\w+", r"\b\w\w\b", r"\d+", r"\S+", "..", "[äöß]+", r"(?i)É\w", r"\u00df(\w)"])
 @pytest.mark.parametrize("lower", [False, True])
 def test_patterns_match_str_as_in_python(read, tmp_path, pattern, lower):

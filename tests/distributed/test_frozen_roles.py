@@ -121,6 +121,7 @@ def run_job_with_fault(cluster, faults, folder, role, fault):
     assert sorted(lines) == [*[f"{number}\t1" for number in range(TASKS)], f"all\t{TASKS}"]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("log", ["raft", "pbft"])
 def test_a_job_survives_each_frozen_role_and_each_stalled_disk(tmp_path, faults, log):

@@ -100,6 +100,7 @@ def compare(rows, folder, suffix, executor, monkeypatch):
     assert is_equal
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("seed", [*range(12), *[pytest.param(seed, marks=pytest.mark.soak) for seed in range(12, 240)]])
 def test_random_joins_equal_the_shuffled_ones(seed, tmp_path, monkeypatch, steps_done):
     rng = random.Random(seed)

@@ -78,6 +78,7 @@ def check_program(seed):
     return counts
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("first_seed", range(0, 400, 50))
 def test_random_mappers_give_what_cpython_gives(first_seed):
     counts = sum(map(check_mapper, range(first_seed, first_seed + 50)), Counter())

@@ -145,6 +145,7 @@ def check(step, log, folder, form, executor, **options):
     return str(outputs[0])
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("form", ["jsonl", "csv", "parquet"])
 @pytest.mark.parametrize("name", [*STEPS, *FIELD_STEPS])
 def test_every_step_writes_a_late_key(log, tmp_path, capfd, name, form):
@@ -153,6 +154,7 @@ def test_every_step_writes_a_late_key(log, tmp_path, capfd, name, form):
     assert "key was dropped" not in capfd.readouterr().err
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("form", SINKS)
 @pytest.mark.parametrize("options", [{"single": True}, {"partition_by": "day"}], ids=["single", "partitioned"])
 @pytest.mark.parametrize("name", ["sort_by a time", "unique in order", "join", "window", "unnest"])
@@ -277,6 +279,7 @@ def test_a_late_field_of_exploded_objects_is_written(tmp_path):
         assert "('size', '9')" in text
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("options", "form"),
     [

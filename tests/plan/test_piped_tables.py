@@ -39,6 +39,7 @@ def pipe_of(tmp_path):
     return make
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("last", "encode", "workers", "values"),
     [

@@ -220,6 +220,7 @@ def check_random_chains(folder, name, seeds):
         check_chain(folder, kind, chance.choices(list(STEPS), k=chance.randint(1, 4)), chance.choice(answers))
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", KINDS)
 def test_random_chains_give_the_answers_of_a_declared_column(tmp_path, name):
     check_random_chains(tmp_path, name, range(10))

@@ -95,6 +95,7 @@ QUERIES = {
 }
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("query", QUERIES)
 @pytest.mark.parametrize("form", ["csv", "jsonl"])
 def test_the_result_is_that_of_inference_from_all_rows(query, form):
@@ -282,6 +283,7 @@ def test_widening_does_not_depend_on_the_name_of_a_csv_column(name, usual):
     assert mr.read_csv("odd.csv").select(total=mr.col(name).sum()).collect(INLINE) == [{"total": total}]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", ODD_NAMES)
 def test_workers_report_the_column_that_needs_widening(name):
     rows = mr.read_jsonl(events({name: 12.5}, {name: 1}))

@@ -85,6 +85,7 @@ def test_a_run_without_resume_starts_over_with_a_note(shell, folder, options):
     assert (done.status, calls(folder), output(folder)) == (0, "0123", ALL_LINES)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("change", "options", "reason", "expected"),
     [
@@ -285,6 +286,7 @@ def windowed(paths): return mr.read_csv(paths).with_columns(total=mr.col("n").cu
 ROWS = 60_000  # the malformed row comes after the sample from which types are inferred
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("words", "keeps_tasks"),
     [

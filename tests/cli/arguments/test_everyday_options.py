@@ -25,6 +25,7 @@ def lines(shell):
     return run
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     ("options", "expected"),
     [

@@ -200,6 +200,7 @@ def test_the_advice_for_a_tool_of_the_shell_keeps_all_lines_and_says_how_it_diff
     assert caveat in message and "leaves out" not in message
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("option", ["-l 2", "-l2", "--lines=2", "-2"])
 def test_the_advice_for_split_writes_the_same_pieces(shell, option):
     shell.write("odd.txt", b"z\n\ncaf\xe9\r\na\tb\nz\n")

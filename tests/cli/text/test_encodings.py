@@ -43,6 +43,7 @@ def text_in(encoding, lines=100):
     return "".join(" ".join(draw.choices(WORDS[encoding], k=3)) + "\n" for _ in range(lines))
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("encoding", WORDS)
 def test_each_command_prints_what_it_prints_for_utf8(encoding, command):
     text = text_in(encoding)

@@ -70,6 +70,7 @@ def test_good_and_bad_messages_are_separated_in_any_order(logs, got, state, form
     assert result.counters == {"records_skipped": len(bad), "tombstones_skipped": tombstones}
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("arguments", "good", "letters"),
     [

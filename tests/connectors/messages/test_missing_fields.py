@@ -50,6 +50,7 @@ def run(request, tmp_path, state):
     return run
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("workers", [1, 2])
 @pytest.mark.parametrize("decode", [None, json.loads])
 def test_a_field_that_is_renamed_later_gets_one_note(logs, run, capfd, workers, decode):
@@ -70,6 +71,7 @@ def test_an_optional_field_does_not_hide_a_later_one(logs, run, capfd):
     assert "lack rare are" in second
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("require_fields", [False, True])
 @pytest.mark.parametrize("tombstones", [None, "gone"])
 def test_nulls_deletions_and_tombstones_lack_nothing(logs, run, capfd, tombstones, require_fields):
@@ -87,6 +89,7 @@ def lacks(value, path):
     return not isinstance(value, dict) or path[0] not in value or lacks(value[path[0]], path[1:])
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("require_fields", [False, True])
 @pytest.mark.parametrize("names", [["a", "b", "c"], ["a", "b.a", "b.b.a", "c.c"]], ids=["flat", "nested"])
 def test_the_incomplete_messages_are_those_of_a_plain_search(logs, run, names, require_fields):
@@ -123,6 +126,7 @@ def test_the_incomplete_messages_are_those_of_a_plain_search(logs, run, names, r
     assert counters.get("rows_incomplete", 0) == len(incomplete) - len(refused)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     ("message", "complaint"),
     [

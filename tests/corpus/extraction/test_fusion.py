@@ -182,6 +182,7 @@ def test_an_edit_after_the_fused_steps_keeps_their_pass(workers):
     assert [row["text"] for row in rows_in("out")] == list(map(str.upper, texts))
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("workers", [2, 4], ids=["fused", "stored"])
 @pytest.mark.parametrize(
     "edit", [lambda docs: docs, lambda docs: docs.rewrite(str.title).mask()], ids=["removed", "edited"]

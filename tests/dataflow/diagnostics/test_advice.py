@@ -152,6 +152,7 @@ CASES = {  # what the error says: what meets it, what follows the advice, and it
 }
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("advice", CASES)
 def test_following_the_advice_of_an_error_gives_the_right_rows(advice, monkeypatch):
     monkeypatch.setattr("mrcore.plan.physical.lower.FLAT_MAPS_MAX", 10)

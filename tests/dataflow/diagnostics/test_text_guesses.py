@@ -171,6 +171,7 @@ GUESSES = [
 ]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(("guess", "answer"), GUESSES)
 def test_a_guess_works_or_names_the_form_that_does(names, guess, answer):
     try:

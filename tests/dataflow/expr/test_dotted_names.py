@@ -49,6 +49,7 @@ def test_unnest_ignores_a_namesake_of_another_origin(read):
     assert rows.explode("l").unnest("u", "l").collect() == [{"id": 1, "n": 2, "x": 3, "l.x": 4, "u.id": 5}]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     "step",
     [

@@ -69,6 +69,7 @@ def read(folder, disorder="2d", **how):
     return rows, lambda rows: rows.with_time("ts", disorder=disorder, future=None)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("windows", WINDOWS, ids=repr)
 def test_rows_are_in_the_windows_of_the_calendar_or_late(tmp_path, windows):
     wanted = collections.Counter()

@@ -108,6 +108,7 @@ SHUFFLED = {
 }
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("chain", SHUFFLED.values(), ids=SHUFFLED)
 def test_ties_and_folds_follow_the_order_of_collect_also_after_a_shuffle(chain, words, rows, several_partitions):
     pairs = eval(chain)

@@ -54,6 +54,7 @@ def folder(tmp_path, monkeypatch):
     return tmp_path
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("job", JOBS)
 @pytest.mark.parametrize(
     ("encoding", "errors"), [("utf-8", "replace"), ("utf-8", "ignore"), ("cp1252", "replace"), ("gb18030", "replace")]

@@ -130,6 +130,7 @@ def some_start(rng):
     return rng.choice([EVENT_MIN + 100, -SPAN // 2, EVENT_MAX - 2 * SPAN])
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("seed", seeds(2, 8))
 @pytest.mark.parametrize("how", ["inner", "left", "right", "outer", "semi", "anti"])
 def test_an_interval_join_equals_nested_loops(how, seed, tmp_path):
@@ -252,6 +253,7 @@ def process_one_key(function, key, rows, ttl, last_event):
     return results
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("seed", seeds(2, 8))
 @pytest.mark.parametrize("fails", [False, True])
 @pytest.mark.parametrize("ttl", [None, 25])

@@ -289,6 +289,7 @@ CHANGES_OF_HELPERS = {
 }
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("change", CHANGES | CHANGES_OF_PROGRAM)
 def test_each_edit_of_the_job_changes_the_fingerprint(change, known, tmp_path):
     old, new = (CHANGES | CHANGES_OF_PROGRAM)[change]

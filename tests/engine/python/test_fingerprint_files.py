@@ -205,6 +205,7 @@ BY_VALUE = {
 CASES = IN_OTHER_FILES | IN_THE_JOB_FILE | BY_VALUE
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("case", CASES)
 def test_an_edit_of_reachable_code_changes_the_fingerprint(case, tmp_path):
     with loaded_job(tmp_path, CASES[case]) as job:
@@ -213,6 +214,7 @@ def test_an_edit_of_reachable_code_changes_the_fingerprint(case, tmp_path):
     assert fingerprint_in(tmp_path, CASES[case], "'old'", "'new'") != before
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("case", IN_OTHER_FILES | BY_VALUE)
 def test_the_fingerprint_does_not_depend_on_the_folder_or_on_what_is_loaded(case, tmp_path):
     with loaded_job(tmp_path / "other", CASES[case]) as job:
@@ -221,6 +223,7 @@ def test_the_fingerprint_does_not_depend_on_the_folder_or_on_what_is_loaded(case
     assert fingerprint_in(tmp_path / "first", CASES[case]) == after_call
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("case", IN_OTHER_FILES | BY_VALUE)
 def test_an_edit_of_another_function_of_the_job_file_keeps_the_fingerprint(case, tmp_path):
     assert fingerprint_in(tmp_path, CASES[case]) == fingerprint_in(tmp_path, CASES[case], "'before'", "'after'")

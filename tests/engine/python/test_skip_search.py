@@ -369,6 +369,7 @@ def by_mrcore(function, texts, limit):
     return mr.read_text("in", encoding="utf-8").map(function).collect(skipping(limit))
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("kind", STATES)
 def test_good_records_that_fail_after_a_bad_one_are_kept_and_do_not_use_up_the_limit(kind):
     for seed in range(6):

@@ -141,6 +141,7 @@ class SummedTwice(mr.MapReduce):
         yield key, sum(values)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("values", [[1, 2], [2**62] * 2, [2**61] * 10, [1, 2, 0.5, 3], [1, 2**70, 1], [True, 1]])
 @pytest.mark.parametrize("key", ["t\tb", None])
 def test_reduce_tasks_keep_the_ints_before_an_overflow_or_another_value(tmp_path, key, values):

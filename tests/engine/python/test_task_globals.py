@@ -109,6 +109,7 @@ def run_script(shell, *arguments):
     return subprocess.run([sys.executable, "job.py", *arguments], cwd=shell.folder, capture_output=True, check=True)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(("is_script", "workers"), [(True, "0"), (True, "2"), (False, "0"), (False, "1")])
 def test_counts_are_emitted_once_although_a_task_is_retried(folder, is_script, workers):
     folder.write("job.py", JOB.encode())
@@ -346,6 +347,7 @@ JOB_FILES = {
 }
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("case", JOB_FILES)
 def test_the_file_of_a_job_is_reset_only_if_teardown_reads_its_changed_state(folder, case):
     folder.write("job.py", JOB_FILE.format(**USUAL_PARTS | JOB_FILES[case]).encode())

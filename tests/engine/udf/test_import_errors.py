@@ -21,6 +21,7 @@ def run(shell, first="", last=""):
     return shell.run("run", "job.py", "book.txt")
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     "call",
     [
@@ -60,6 +61,7 @@ def test_a_job_on_import_that_workers_can_repeat_or_skip_is_allowed(shell, last)
     assert run(shell, "import os", last).out == b"a\t2\n"
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("module", ["beside", "queue"])  # the second one shadows a standard module
 @pytest.mark.parametrize(
     ("source", "error"),

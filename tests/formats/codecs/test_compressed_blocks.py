@@ -69,6 +69,7 @@ def test_unsplittable_files_have_no_entry_points(tmp_path, name, data):
     assert entries_of(tmp_path / name, data) == []
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("cut", range(0, 400, 7))
 def test_damaged_numbers_do_no_harm(tmp_path, cut):
     """The places may be wrong, for the libraries will say so; but they are found in time, and in their order."""

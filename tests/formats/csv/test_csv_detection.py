@@ -205,6 +205,7 @@ def test_numbers_with_separators_and_markers_add_up(read):
     assert table.agg(v=mr.sum("v")).collect(INLINE) == [{"v": 2240.5}]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     "text",
     [

@@ -57,6 +57,7 @@ def write_output(kind, dice):
     return mr.run(sinks, executor=INLINE)[0].counters["records_out"]
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("seed", range(12))
 @pytest.mark.parametrize("kind", ["words", "top", "lines", "regex", "ngrams", "index", "texts", "objects", "sums"])
 def test_the_table_has_a_row_for_each_record(kind, seed):

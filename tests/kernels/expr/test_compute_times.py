@@ -64,6 +64,7 @@ def batch(rows: list[dict[str, Any]]) -> Columns:
     return columns
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     "expression",
     [

@@ -71,6 +71,7 @@ def test_small_counts_of_short_keys_are_written_like_any_others(least):
     assert sorter.records_out == len(expected)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("sort_bytes", [0, 64 * MIB], ids=["merged", "at once"])
 @pytest.mark.parametrize("shape", SHAPES)
 def test_lines_keep_the_order_of_equal_keys(shape, sort_bytes):

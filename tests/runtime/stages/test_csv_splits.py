@@ -57,6 +57,7 @@ def run(dataset, split, skip_bad=0):
     return found.elements, [(one.name, one.tasks) for one in events if isinstance(one, StageBegan)]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.usefixtures("in_steps")
 @pytest.mark.parametrize("dialect", DIALECTS)
 @pytest.mark.parametrize("split", [61, 700])

@@ -175,6 +175,7 @@ class ResumingSink(mr.StreamSink):
         assert len(self.rows) == len(rows)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("form", ["csv", "jsonl", "arrow"])
 @pytest.mark.parametrize("committed_rows", [0, ROWS])
 def test_an_external_sink_gets_every_row_that_several_tasks_have_merged(inputs, monkeypatch, form, committed_rows):

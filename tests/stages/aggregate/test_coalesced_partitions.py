@@ -40,6 +40,7 @@ def parts_of(rows, folder, executor):
     return [path.read_bytes() for path in sorted(folder.glob("part-*"))], counters
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("workers", [0, pytest.param(2, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("keys", [2, 300])
 @pytest.mark.parametrize("reader", READERS)

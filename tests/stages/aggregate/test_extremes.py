@@ -26,6 +26,7 @@ def extremes_of(path):
     return mr.read_parquet(path).select(least=mr.col("a").min(), most=mr.col("b").max())
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("kind", VALUES)
 @pytest.mark.parametrize("statistics", [True, ["a"]])
 def test_extremes_are_those_of_all_values(tmp_path, kind, statistics):

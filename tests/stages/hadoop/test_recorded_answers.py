@@ -78,6 +78,7 @@ def test_a_job_fails_where_hadoop_fails(in_process, name):
     assert REASONS[name] in in_process.error(SCENARIOS[name], *ONE_ATTEMPT.split())
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", DEVIATIONS)
 def test_a_deviation_is_as_documented(in_process, name):
     assert in_process.answer(SCENARIOS[name], *ONE_ATTEMPT.split()) == DEVIATIONS[name] != ANSWERS[name]

@@ -65,6 +65,7 @@ def counts_of(rows):
     return Counter(word for row in rows for word in (row["text"] or "").lower().split())
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("name", "workers"),
     [

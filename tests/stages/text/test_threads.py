@@ -123,6 +123,7 @@ def finished(monkeypatch):
     return outcomes
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     "seed", [*range(40), *[pytest.param(seed, marks=pytest.mark.soak) for seed in range(40, 1000)]]
 )

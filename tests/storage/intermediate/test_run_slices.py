@@ -100,6 +100,7 @@ def merged(path, kind, keys):
         return b"".join(map(bytes, merging.sorted_buckets() if kind == "buckets" else merging.final("records", None)))
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("kind", ["sum", "buckets"])
 @pytest.mark.parametrize("seed", range(6))
 def test_the_slices_of_ranges_have_each_record_once(tmp_path, monkeypatch, kind, seed):

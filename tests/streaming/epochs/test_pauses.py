@@ -46,6 +46,7 @@ def test_a_partition_that_stays_silent_after_a_pause_is_passed_after_one_timeout
     assert watermark_after(paused, 1150, ("a", 70, "active")) == 70
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("workers", [1, 2])
 @pytest.mark.parametrize("has_function", [False, True])
 def test_windows_close_beside_an_empty_file_and_a_pause_makes_no_row_late(tmp_path, workers, has_function):

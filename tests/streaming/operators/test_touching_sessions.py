@@ -76,6 +76,7 @@ def cut_after(stream, row_count):
         assert time.monotonic() < deadline
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("in_python", [False, True])
 @pytest.mark.parametrize(("seed", "disorder_s"), [(1, 0), (2, 0), (3, 5), (4, 10), (5, 25)])
 def test_the_sessions_of_a_key_do_not_depend_on_other_keys_if_no_row_is_late(seed, disorder_s, in_python):

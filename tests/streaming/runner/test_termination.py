@@ -62,6 +62,7 @@ PROGRAMS = {
 }
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("program", PROGRAMS.values(), ids=PROGRAMS)
 def test_sigterm_releases_the_lease_and_then_ends_the_process(tmp_path, program):
     with running(tmp_path, program) as process:

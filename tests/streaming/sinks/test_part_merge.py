@@ -133,6 +133,7 @@ def source(tmp_path, monkeypatch):
     return timed(tmp_path / "in")
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_several_workers_give_the_order_of_one(tmp_path, source, name):
     compare(planned(PROGRAMS[name](source), "csv"), tmp_path, [Layout(3, 2)], events(240, disorder_ms=6))

@@ -56,6 +56,7 @@ class PlayedWorker:
         self.worker.close()
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", [*TIMED, *TOTALS])
 @pytest.mark.parametrize("slices_taken", [0, 1, 3])
 def test_a_restart_from_a_sliced_checkpoint_gives_the_same_epochs(tmp_path, name, slices_taken):

@@ -75,6 +75,7 @@ def test_a_stream_gives_the_rows_of_a_batch_job(tmp_path: Path, query: Any, kind
     check_like_batch(tmp_path, make)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("began_in_python", [False, True])
 @pytest.mark.parametrize("name", ["log", "log.jsonl"])
 @pytest.mark.parametrize("has_windows", [False, True])
