@@ -56,6 +56,9 @@ def pytest_configure() -> None:
     os.environ["AWS_EC2_METADATA_DISABLED"] = "true"  # a stray s3:// URL must not make botocore ask for credentials
     os.environ["MRCORE_SPLIT_ADVICE"] = "0"  # whether a function is slow depends on the machine
     os.environ["MRCORE_STRICT_REPLAY"] = "1"  # or kill tests would not notice nondeterminism in mrcore itself
+    # The HTTP client of huggingface_hub passes this timeout to epoll, which refuses more than 24 days.
+    if float(os.environ.get("HF_HUB_ETAG_TIMEOUT", "0")) > 86_400:
+        os.environ["HF_HUB_ETAG_TIMEOUT"] = "86400"
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) is signal.SIG_IGN:
             signal.signal(number, signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL)

@@ -136,7 +136,7 @@ class MapReduce:
             return [name for name in super().__dir__() if name != "run" or hasattr(self, name)]
 
     @callback
-    def map(self, record: Any, ctx: Context) -> Iterable[Any]:
+    def map(self, record: Any, ctx: Context) -> Iterable[Any] | None:
         """Yields pairs ``(key, value)`` for a record, which is a line without its LF, or the element of a dataset.
 
         Keys are bytes, str, numbers, bool, dates, times, or tuples of these. All keys of a job have the same type, but

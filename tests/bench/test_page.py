@@ -12,7 +12,7 @@ pytestmark = pytest.mark.outside
 OVERFLOW = "[...document.querySelectorAll('html, .table, .plots')].map(box => box.scrollWidth - box.clientWidth)"
 
 
-def test_the_page_needs_no_sideways_scrolling_in_any_window():
+def test_the_page_needs_no_sideways_scrolling_in_any_window(monkeypatch, tmp_path_factory):
     pytest.importorskip("playwright", reason="no Playwright: pip install playwright")
     if PROGRAM is None:
         pytest.skip("no Chromium: apt-get install chromium")
@@ -21,6 +21,7 @@ def test_the_page_needs_no_sideways_scrolling_in_any_window():
     assert main(shlex.split(f"{bench} --job new=wordcount")) == 0
     changes = "--job 'new=wordcount --tokenizer unicode' --peer 'gnu=sort {input}' --baseline r/bench.json"
     assert main(shlex.split(f"{bench} {changes} --require-same-output")) == 1
+    monkeypatch.setenv("TMPDIR", str(tmp_path_factory.getbasetemp()))  # the path of Chromium's socket must be short
     with launched() as browser:
         page = browser.new_page()
         page.goto(Path("r/bench.html").absolute().as_uri())

@@ -59,7 +59,7 @@ class Algebra(Protocol):
         """Merging the same state once more changes nothing."""
 
 
-def check_resendable(algebra: Algebra) -> None:
+def check_resendable(algebra: Algebra | Lattice) -> None:
     """Checks that states of this kind may arrive twice and in any order.
 
     Raises:

@@ -271,5 +271,5 @@ def test_an_engine_that_is_not_installed_names_its_extra(monkeypatch, tmp_path, 
     for module in ("dask_pool", "ray_pool"):
         monkeypatch.delitem(sys.modules, f"mrcore.distributed.dask_ray.{module}", raising=False)
     (tmp_path / "in").write_text("a b")
-    with pytest.raises(UsageError, match=r"is not installed: .* run pip install .*(\[|extra ')(dask|ray)"):
+    with pytest.raises(UsageError, match=r"is not installed: .* run .*pip install .*(\[|extra ')(dask|ray)"):
         mr.read_text(tmp_path / "in").words().count().collect(executor=target)
