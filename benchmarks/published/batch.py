@@ -289,6 +289,7 @@ TABLES: dict[str, list[Row]] = {
         Compared("the same with `casefold()`, in the interpreter", FUNCTIONS, "untranslated", "multiprocessing"),
         Compared("word count by `findall()` and `lower()`, the same text", MAPPERS, "findall", "multiprocessing"),
         Compared('word count of `field("text")`, the same text in `.jsonl.gz`', MAPPERS, "column", "multiprocessing"),
+        Compared("word count by `json.loads()`, the same text in `.jsonl`", JSON_MAPPER, "json-words"),
         Compared("word count by `yield word, 1`, 256 MiB of synthetic text", PYTHON_COUNT),
         Compared("the same", PYTHON_COUNT_OTHERS, peer="Dask"),
         Compared("the same", PYTHON_COUNT_OTHERS, peer="PySpark"),

@@ -9,6 +9,7 @@ from published.rows import Compared, Row, Suite
 _LINUX_WORDS = Compared("word count, 1 GiB of Linux source code", batch.LINUX)
 _REAL_WORDS = Compared("word count, 140 MB of manuals in many languages", batch.REAL_WORDS, "words/txt")
 _GZIP_WORDS = Compared("word count, 140 MB of manuals in `.jsonl.gz`", batch.REAL_WORDS, "words/gz")
+_JSON_JOB = Compared("your own job on JSON lines, run natively", batch.JSON_MAPPER, "json-words")
 _TRANSLATED = Compared("your own word count of the manuals, run natively", batch.FUNCTIONS, "wordcount")
 _INTERPRETED = Compared("your own word count of the manuals, run in Python", batch.FUNCTIONS, "untranslated")
 _SORT = Compared("sort, 1 GiB of Linux source code", batch.SORT_LINUX)
@@ -21,7 +22,7 @@ _SUBSTRINGS = Compared(
 _GREP = Compared("grep for a rare literal, 1 GiB", batch.GREP, "plain/rare literal")
 _GREP_RE2 = Compared("grep for a pattern that needs RE2, 1 GiB", batch.GREP, "plain/pattern, by RE2")
 
-_TEXT_JOBS = [_LINUX_WORDS, _REAL_WORDS, _TRANSLATED, _INTERPRETED]
+_TEXT_JOBS = [_LINUX_WORDS, _REAL_WORDS, _JSON_JOB, _INTERPRETED]
 _MAIN_JOBS = [*_TEXT_JOBS, _SORT, _GROUP_CSV, _GROUP_PARQUET, _SUBSTRINGS, _CRAWL]
 
 TABLES: dict[str, list[Row]] = {"headline": [*_MAIN_JOBS, _GREP, _GREP_RE2]}
@@ -32,6 +33,7 @@ CHARTS = {
         [
             *_MAIN_JOBS,
             _GZIP_WORDS,
+            _TRANSLATED,
             Compared("group 100 million JSON lines", batch.GROUP_JSON),
             Compared("near deduplication, CPU time", batch.LONG, "near", quantity="cpu_s"),
             Compared("stream of CSV, windowed count", streams.WINDOWS, "csv", quantity="net_s"),
