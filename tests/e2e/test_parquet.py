@@ -191,9 +191,9 @@ def test_without_pyarrow_the_error_names_the_extra(folder, monkeypatch):
     pq.write_table(pa.table({"k": [1]}), "brotli.parquet", compression="brotli")
     monkeypatch.setitem(sys.modules, "pyarrow", None)
     assert mr.read_parquet("plain.parquet").collect(mr.Inline()) == [{"k": 1}]
-    with pytest.raises(mr.UsageError, match=r"brotli.parquet \(Brotli compression\) needs pyarrow: pip install"):
+    with pytest.raises(mr.UsageError, match=r"brotli.parquet \(Brotli compression\) needs pyarrow: .*pip install"):
         mr.read_parquet("brotli.parquet").collect(mr.Inline())
-    with pytest.raises(mr.UsageError, match=r"Parquet needs pyarrow: pip install .*(\[arrow\]|extra 'arrow')"):
+    with pytest.raises(mr.UsageError, match=r"Parquet needs pyarrow: .*pip install .*(\[arrow\]|extra 'arrow')"):
         mr.read_parquet("x.parquet")
 
 

@@ -102,5 +102,5 @@ def test_an_html_preview_shows_types_and_escapes_values():
 
 def test_polars_is_an_extra(monkeypatch):
     monkeypatch.setitem(sys.modules, "polars", None)
-    with pytest.raises(mr.UsageError, match="Polars is not installed: pip install polars"):
+    with pytest.raises(mr.UsageError, match=r"Polars is not installed: .*pip install .*polars"):
         mr.read_csv("x.csv").to_polars()
