@@ -148,7 +148,7 @@ def _info(key: str, details: Mapping[str, Any]) -> ObjectInfo | None:
 
 
 class Sftp(FsspecStore):
-    """The store for ``sftp://[USER@]HOST[:PORT]``. It verifies ``known_hosts`` itself, as fsspec trusts any host."""
+    """The store for ``sftp://[USER@]HOST[:PORT]``. It verifies ``known_hosts`` itself, with revoked keys."""
 
     credentials = "the options, the SSH agent, or the keys in ~/.ssh"
 
@@ -184,6 +184,8 @@ class Sftp(FsspecStore):
         if configured.get("host_key_policy", "reject") == "reject":
             check = {"missing_host_key": lambda _, client, host, key: self._check_host(host, key)}
             more["host_key_policy"] = type("KnownHosts", (paramiko.MissingHostKeyPolicy,), check)
+            # Otherwise fsspec reads the user's file itself, and accepts a listed key without asking the policy.
+            more["known_hosts"] = os.devnull
         try:
             system = super().connect(**more)
         except paramiko.SSHException as error:
