@@ -143,10 +143,8 @@ class WorkerProcess:
             # -P keeps the current directory off sys.path, so that no file in it can shadow mrcore's modules.
             [sys.executable, "-P", "-m", _MODULE, *map(str, (*worker_fds, os.getpid(), int(has_stream)))],
             worker_variables(variables) | {MARK_VARIABLE: self._channel.mark},
-            # Duplicating a descriptor onto itself clears close-on-exec. A different target number could collide with an
-            # inherited input such as /dev/fd/3.
             file_actions=[
-                *((os.POSIX_SPAWN_DUP2, fd, fd) for fd in worker_fds if fd >= 0),
+                *_inherited_descriptors(worker_fds, spare_fd=self._channel.control.fileno()),
                 *_standard_descriptors(has_stream),
             ],
             setsigmask=TERMINATION_SIGNALS,  # the worker unblocks these signals after installing its handlers
@@ -338,6 +336,22 @@ def _move_above_stdio(*peers: socket.socket) -> tuple[socket.socket, ...]:
         with peer:
             sockets.append(socket.socket(fileno=fcntl.fcntl(peer.fileno(), fcntl.F_DUPFD_CLOEXEC, 3)))
     return tuple(sockets)
+
+
+def _inherited_descriptors(fds: Sequence[int], spare_fd: int) -> list[tuple[int, ...]]:
+    """Returns the ``posix_spawn`` file actions that let a worker inherit descriptors. Negative ones are left out.
+
+    Each keeps its number, because another could collide with an inherited input such as /dev/fd/3. Duplicating a
+    descriptor onto itself clears close-on-exec only since glibc 2.29, so each takes a detour.
+
+    Args:
+        spare_fd: an open descriptor that the worker must not inherit.
+    """
+    actions: list[tuple[int, ...]] = []
+    for fd in fds:
+        if fd >= 0:
+            actions += [(os.POSIX_SPAWN_DUP2, fd, spare_fd), (os.POSIX_SPAWN_DUP2, spare_fd, fd)]
+    return [*actions, (os.POSIX_SPAWN_CLOSE, spare_fd)]
 
 
 def _standard_descriptors(has_stream: bool) -> list[tuple[int, ...] | tuple[int, int, str, int, int]]:
