@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import functools
+import sys
 
 from mrcore.cli.printing.output import write_out
 from mrcore.errors import UsageError, did_you_mean
@@ -31,6 +32,26 @@ class DefaultValue(str):
     __slots__ = ()
 
 
+class _LazyFormatter(argparse.RawDescriptionHelpFormatter):
+    """Chooses its colours when it first needs them.
+
+    argparse makes a formatter to validate each option. In Python 3.14, choosing the colours imports a dozen modules,
+    which is a tenth of a small job's time. Python 3.15 defers that itself.
+    """
+
+    def _set_color(self, color: bool) -> None:
+        self._is_coloured = color
+
+    def __getattr__(self, name: str) -> Any:
+        if name not in ("_theme", "_decolor"):
+            raise AttributeError(name)
+        super()._set_color(self._is_coloured)  # type: ignore[misc]  # the stubs lack it
+        return vars(self)[name]
+
+
+_Formatter = _LazyFormatter if sys.version_info[:2] == (3, 14) else argparse.RawDescriptionHelpFormatter
+
+
 class Parser(argparse.ArgumentParser):
     """A command's parser. Its help shows usage, summary, examples, common options, titled groups and notes, in order.
 
@@ -44,7 +65,7 @@ class Parser(argparse.ArgumentParser):
     """
 
     def __init__(self, *, is_grouped: bool = False, help_flags: Sequence[str] = _HELP, **settings: Any) -> None:
-        formatter = functools.partial(argparse.RawDescriptionHelpFormatter, width=WIDTH, max_help_position=26)
+        formatter = functools.partial(_Formatter, width=WIDTH, max_help_position=26)
         super().__init__(formatter_class=formatter, allow_abbrev=False, add_help=False, **settings)
         self.summary = ""
         self.examples = ""

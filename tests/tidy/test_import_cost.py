@@ -43,6 +43,11 @@ def test_the_first_help_page_loads_no_parser(tmp_path: Path) -> None:
     assert not {"argparse", "re", "typing"} & modules
 
 
+def test_parsing_a_command_loads_no_colours(tmp_path: Path) -> None:
+    modules = loaded_by("from mrcore.cli.parsing import parse; parse(['wordcount', 'in'])", tmp_path)
+    assert not {"_colorize", "dataclasses", "inspect"} & modules
+
+
 def test_help_loads_no_dependency_and_no_engine(tmp_path: Path) -> None:
     """Of every verb, one after the other in one process."""
     calls = [["--help"], ["--version"], *([verb, "--help"] for verb in VERBS)]
