@@ -29,7 +29,7 @@ class Count(mr.MapReduce):
     encoding = "utf-8"
 
     def map(self, line, ctx):
-        for _ in range({passes}):
+        for _ in range(int({passes} + len(line) % 10 / 10)):  # on average, a fraction of a pass counts too
             words = [word.casefold().strip(".,") for word in line.split()]
         for word in words:
             yield word, 1
@@ -39,19 +39,27 @@ class Count(mr.MapReduce):
             yield word, sum(counts)
 """
 UNCHANGED = {"ballast_bytes": 0, "passes": 1, "lost_word": None}
-TRIAL_PASSES = 9
+TRIAL_PASSES = 5
 
 
-def bench(folder: Path, text: Path, changes: dict[str, Any], *options: str) -> dict[str, Any]:
-    """Benchmarks a version of the job, and returns its result."""
+def bench(folder: Path, changes: dict[str, Any], *arguments: str | Path) -> dict[str, Any]:
+    """Writes a version of the job to ``job.py``, runs a benchmark, and returns its last result."""
     (folder / "job.py").write_text(JOB.format(**UNCHANGED | changes))
-    command = [sys.executable, "-P", "-m", "mrcore", "bench", "-q", "-o", "now", "--overwrite", *options]
-    finished = subprocess.run([*command, "--", "run", "job.py", text], cwd=folder, capture_output=True, text=True)
+    command = [sys.executable, "-P", "-m", "mrcore", "bench", "-q", "-o", "now", "--overwrite", *arguments]
+    finished = subprocess.run(command, cwd=folder, capture_output=True, text=True)
     report = json.loads((folder / "now/bench.json").read_text()) if finished.returncode in (0, 1) else {}
-    if report.get("version") != 1:
+    if not report or any("failure" in result for result in report["results"]):
         sys.exit(finished.stderr)
     (folder / "now/bench.json").rename(folder / "last.json")
-    return report["results"][0]
+    return report["results"][-1]
+
+
+def passes_that_double(folder: Path, text: Path) -> float:
+    """Returns how many passes over each line double the job's time, from runs in turns with the unchanged job."""
+    (folder / "slower.py").write_text(JOB.format(**UNCHANGED | {"passes": TRIAL_PASSES}))
+    jobs = ["--job", "unchanged=run job.py", "--job", "slower=run slower.py", "--repeat", "9", text]
+    ratio = bench(folder, {}, *jobs)["summary"]["ratio"]["median"]
+    return 1 + (TRIAL_PASSES - 1) / (ratio - 1)
 
 
 def main() -> int:
@@ -63,15 +71,14 @@ def main() -> int:
     text = options.text.resolve()
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
-        slower = bench(folder, text, {"passes": TRIAL_PASSES})["summary"]
-        baseline = bench(folder, text, {})
+        passes = passes_that_double(folder, text)
+        job = ["--", "run", "job.py", str(text)]
+        baseline = bench(folder, {}, *job)
         (folder / "last.json").rename(folder / "baseline.json")
-        seconds = baseline["summary"]["seconds"]["median"]
-        pass_s = (slower["seconds"]["median"] - seconds) / (TRIAL_PASSES - 1)
         processes = baseline["setting"]["workers"] + 1  # each has its own ballast
         versions = {
             "identical code": ({}, None),
-            "doubled time": ({"passes": 1 + round(seconds / pass_s)}, "wall"),
+            "doubled time": ({"passes": passes}, "wall"),
             "doubled memory": (
                 {"ballast_bytes": int(baseline["summary"]["memory_bytes"]["median"] / processes)},
                 "memory",
@@ -82,7 +89,7 @@ def main() -> int:
         alarms = Counter[str]()
         for _ in range(options.comparisons):
             for title, (changes, expected) in versions.items():
-                result = bench(folder, text, changes, *checks)
+                result = bench(folder, changes, *checks, *job)
                 regressions = result["baseline"]["regressions"]
                 alarms[title] += bool(regressions) if expected is None else expected in regressions
                 summary = result["summary"]
