@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Counts the false alarms of ``mrcore bench --baseline``, and the planted regressions that it catches.
 
-    benchmarks/jobs/check_regression_gate.py TEXT [--comparisons 20]
+    benchmarks/jobs/check_regression_gate.py TEXT [--comparisons 20] [--side-by-side]
 
 One baseline is measured for a word count in Python. It is then compared with the same code, and with three changed
 versions, in turns. TEXT should take that job about two seconds. The exit status is 1 if more than one comparison in
@@ -66,7 +66,10 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("text", type=Path, help="UTF-8 text that has the word 'the'")
     parser.add_argument("--comparisons", type=int, default=20)
-    parser.add_argument("--tolerance", default="50%,memory=20%")
+    parser.add_argument("--tolerance", default="40%,memory=20%")
+    parser.add_argument(
+        "--side-by-side", action="store_true", help="take turns with the unchanged job, as in the guide"
+    )
     options = parser.parse_args()
     text = options.text.resolve()
     with tempfile.TemporaryDirectory() as name:
@@ -85,11 +88,16 @@ def main() -> int:
             ),
             "one lost record": ({"lost_word": "the"}, "output"),
         }
-        checks = ["--baseline", "baseline.json", "--tolerance", options.tolerance, "--require-same-output"]
+        checks = ["--tolerance", options.tolerance, "--require-same-output"]
+        if options.side_by_side:
+            (folder / "unchanged.py").write_text(JOB.format(**UNCHANGED))
+            checks += ["--job", "unchanged=run unchanged.py", "--job", "new=run job.py", str(text)]
+        else:
+            checks += ["--baseline", "baseline.json", *job]
         alarms = Counter[str]()
         for _ in range(options.comparisons):
             for title, (changes, expected) in versions.items():
-                result = bench(folder, changes, *checks, *job)
+                result = bench(folder, changes, *checks)
                 regressions = result["baseline"]["regressions"]
                 alarms[title] += bool(regressions) if expected is None else expected in regressions
                 summary = result["summary"]

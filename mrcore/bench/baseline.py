@@ -152,14 +152,9 @@ def compare_with_baseline(report: Report, result: Result, earlier: Result, *, is
 
 
 def _exceeds(measure: Measure, now: Spread, before: Spread, tolerance: float) -> bool:
-    """Returns whether a measure has grown by more than a share of its earlier value."""
-
-    def has_grown(value: float, earlier_value: float) -> bool:
-        return value > max(earlier_value * (1 + tolerance), earlier_value + measure.resolution)
-
-    # Other work on the machine only ever adds time, so it disturbs the fastest run least. Sampling errs the other way:
-    # the lowest peak of memory is the one that it has missed most.
-    return has_grown(now.median, before.median) and (measure not in (WALL, CPU) or has_grown(now.min, before.min))
+    """Returns whether the median of a measure has grown by more than a share of its earlier value."""
+    # The fastest run is no steadier: a shared machine also has short phases in which it is faster than usual.
+    return now.median > max(before.median * (1 + tolerance), before.median + measure.resolution)
 
 
 def _compare_output(result: Result, earlier: Result, *, is_same_copy: bool) -> Comparison:

@@ -82,7 +82,7 @@ def test_without_a_tolerance_only_the_wall_time_fails_and_other_growth_warns(ben
 
 def test_disturbed_runs_and_small_files_are_no_regression(bench):
     bench("", output="base", tmp_bytes=0)
-    assert bench(f"{GATE} --tolerance 50%", seconds=[3, 3, 1.2], tmp_bytes=MIB)[0] == 0
+    assert bench(f"{GATE} --tolerance 50%", seconds=[3, 1.4, 1.2], tmp_bytes=MIB)[0] == 0
     assert regressions(bench(f"{GATE} --tolerance 50%", tmp_bytes=3 * MIB)[1]) == ["tmp"]
     one_missed_peak = [80 * MIB, 80 * MIB, 40 * MIB]
     assert regressions(bench(f"{GATE} --tolerance 50%", memory_bytes=one_missed_peak, tmp_bytes=0)[1]) == ["memory"]
