@@ -20,6 +20,7 @@ WIDTH = 79
 SHORT_HELP_LINES = 60
 """The maximum length of a command's ``--help`` page: two screens."""
 _HELP = ("-h", "--help")
+_COLOUR_ATTRIBUTES = ("_theme", "_decolor")  # those of an argparse formatter
 _LONG_PAGE_SUBJECTS = (  # the groups of options that a short page leaves out
     "output", "input", "CSV", "Parquet and Arrow", "execution", "fault tolerance", "cluster", "Kafka and PostgreSQL",
     "streaming", "compatibility", "MinHash",
@@ -35,15 +36,18 @@ class DefaultValue(str):
 class _LazyFormatter(argparse.RawDescriptionHelpFormatter):
     """Chooses its colours when it first needs them.
 
-    argparse makes a formatter to validate each option. In Python 3.14, choosing the colours imports a dozen modules,
-    which is a tenth of a small job's time. Python 3.15 defers that itself.
+    argparse makes a formatter to validate each option. In Python 3.14, choosing the colours imports ``dataclasses``
+    and ``inspect``, which delays every command. Python 3.15 defers that itself. argparse has no public way to do so, so
+    this class overrides private names, and is used only with the version that it was written for.
     """
 
     def _set_color(self, color: bool) -> None:
         self._is_coloured = color
+        for name in _COLOUR_ATTRIBUTES:  # an earlier choice may have set them
+            vars(self).pop(name, None)
 
     def __getattr__(self, name: str) -> Any:
-        if name not in ("_theme", "_decolor"):
+        if name not in _COLOUR_ATTRIBUTES:
             raise AttributeError(name)
         super()._set_color(self._is_coloured)  # type: ignore[misc]  # the stubs lack it
         return vars(self)[name]
