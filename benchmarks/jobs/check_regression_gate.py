@@ -4,8 +4,9 @@
     benchmarks/jobs/check_regression_gate.py TEXT [--comparisons 20] [--side-by-side]
 
 One baseline is measured for a word count in Python. It is then compared with the same code, and with three changed
-versions, in turns. TEXT should take that job about two seconds. The exit status is 1 if more than one comparison in
-twenty is a false alarm, or if a regression is missed.
+versions, in turns. With --side-by-side, each comparison runs the unchanged job again instead. TEXT should take that job
+about two seconds. The exit status is 1 if more than one comparison in twenty is a false alarm, or if a regression is
+missed.
 """
 
 from __future__ import annotations

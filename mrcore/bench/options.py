@@ -61,7 +61,7 @@ def _parse_tolerance(text: str) -> dict[str, float]:
             raise UsageError(f"invalid tolerance: no measure is called {name!r}{remedy}")
         # Without the percent sign, 0.5 could mean a half or half a percent.
         if not re.fullmatch(r"[0-9]{1,9}(\.[0-9]+)? *%", percentage):
-            raise UsageError(f"invalid tolerance: {item!r}: write percentages, as in 50% or wall=50%,memory=20%")
+            raise UsageError(f"invalid tolerance: {item!r}: write percentages, as in 40% or wall=40%,memory=20%")
         if name in shares:
             raise UsageError(f"invalid tolerance: {text!r} has two values for {name or 'all measures'}: remove one")
         shares[name] = float(percentage.rstrip("%")) / 100

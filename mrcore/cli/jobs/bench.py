@@ -25,7 +25,7 @@ mrcore bench -o report/ corpus/
 mrcore bench -j 1,2,4 --memory 256MiB,2GiB -o report/ -- wordcount corpus/
 mrcore bench --peer 'gnu=sort -o {output} {input}' -- sort names.txt
 mrcore bench --job 'old=run old.py' --job 'new=run new.py' corpus/
-mrcore bench --baseline report/bench.json --tolerance 50% -- run a.py corpus/
+mrcore bench --baseline report/bench.json --tolerance 40% -- run a.py corpus/
 """
 _NOTES = """\
 To benchmark one job, put its mrcore command after --, without the options -o, -j, --memory and --tmp. The job runs with
@@ -42,7 +42,7 @@ and runs it with sh. It compares the program's output with mrcore's, ignoring fi
 only NAME, not the command.
 
 --tolerance takes one percentage for all measures, percentages for single measures (wall, cpu, memory and tmp), or both,
-as in 50%,memory=20%. Without --baseline, --tolerance and --require-same-output take the first job as the baseline.
+as in 40%,memory=20%. Without --baseline, --tolerance and --require-same-output take the first job as the baseline.
 
 The exit status is 1 if a job's output differs between runs, or if a check against the baseline fails. Without a
 tolerance for the wall time, that check fails if even the fastest run is slower than the slowest run in the --baseline
@@ -72,7 +72,7 @@ def add_parser(verbs: Commands) -> None:
     add("--job", action="append", default=[], metavar="NAME=COMMAND", help="time this mrcore command; repeatable")
     add("--peer", action="append", default=[], metavar="NAME=COMMAND", help="also time this shell command; repeatable")
     add("--baseline", metavar="FILE", help="compare with this earlier bench.json")
-    add("--tolerance", metavar="LIST", help="fail if a measure grows by more, such as 50%% or wall=50%%,memory=20%%")
+    add("--tolerance", metavar="LIST", help="fail if a measure grows by more, such as 40%% or wall=40%%,memory=20%%")
     add("--require-same-output", action="store_true", help="fail if the output differs from the baseline's")
     add("--markdown", action="store_true", help="print the tables, failures and warnings as Markdown")
     add("-q", "--quiet", action="store_true", help="show no progress")

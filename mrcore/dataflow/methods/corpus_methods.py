@@ -677,7 +677,7 @@ class CorpusMethods:
                 measure. Each takes one value or several, and every combination runs ``repeat`` times.
             peers: shell commands to time as well, by name.
             baseline: an earlier ``bench.json`` to compare with. Regressions are listed under the key ``failures``.
-            tolerance: how much each measure may grow over the baseline, such as ``"50%"`` or ``"50%,memory=20%"``.
+            tolerance: how much each measure may grow over the baseline, such as ``"40%"`` or ``"40%,memory=20%"``.
             require_same_output: whether an output that differs from the baseline's is a failure, not just a warning.
 
         Example:
