@@ -24,7 +24,7 @@ def test_the_page_needs_no_sideways_scrolling_in_any_window(monkeypatch, tmp_pat
     monkeypatch.setenv("TMPDIR", str(tmp_path_factory.getbasetemp()))  # the path of Chromium's socket must be short
     with launched() as browser:
         page = browser.new_page()
-        page.goto(Path("r/bench.html").absolute().as_uri())
+        page.goto(Path("r/bench.new.html").absolute().as_uri())  # a failed run does not replace its baseline
         for width in 320, 700, 1000, 1280:
             page.set_viewport_size({"width": width, "height": 800})
             assert set(page.evaluate(OVERFLOW)) == {0}, width
