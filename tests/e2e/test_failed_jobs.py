@@ -144,7 +144,9 @@ def place(request, tmp_path):
             yield Place(tmp_path, ("-j", "2"))
         case "store":
             (tmp_path / "store").mkdir()
-            yield Place(tmp_path, ("-j", "2"), "mine://bucket/")
+            # A job locks a folder in TMPDIR that is named after its URL, and all these tests have the same URL.
+            (tmp_path / "tmp").mkdir()
+            yield Place(tmp_path, ("-j", "2"), "mine://bucket/", {**os.environ, "TMPDIR": str(tmp_path / "tmp")})
         case "cluster":
             with contextlib.closing(SmallCluster(tmp_path)) as cluster:
                 wait_for(lambda: cluster.server.slots_for("") == 2)
