@@ -1,6 +1,7 @@
 """Times the steps from a crawl to token shards beside their peers, in processor seconds of all their processes.
 
-    CXXFLAGS='-include cstdint' pip install fasttext-wheel fastwarc resiliparse tokenizers huggingface-hub
+    CXXFLAGS='-O3 -DNDEBUG -include cstdint' pip install --no-cache-dir fasttext-wheel
+    pip install fastwarc resiliparse tokenizers huggingface-hub
     pip install 'datatrove[io]' spacy fasttext-numpy2-wheel fasteners 'tokenizers<1' 'xxhash<4' regex  # for --python
     python benchmarks/corpus/bench_crawl.py DIR [JOB ...]      # DIR is that of make_crawl.py
 

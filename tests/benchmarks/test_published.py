@@ -185,6 +185,18 @@ def test_a_foreign_folder_is_not_taken_for_a_resource(load, tmp_path):
     assert (tmp_path / "input/mine").exists()
 
 
+def test_a_peer_that_pip_compiles_is_optimized_and_never_comes_from_the_cache(load, tmp_path, monkeypatch):
+    module = load("workspace")
+    workspace = module.Workspace(tmp_path)
+    commands = []
+    monkeypatch.setattr(workspace, "run", lambda *words: commands.append([str(word) for word in words]))
+    workspace.provide(module.environment("peers", ["fasttext-wheel"]))
+    installation = commands[-1]
+    (flags,) = (word.removeprefix("CXXFLAGS=") for word in installation if word.startswith("CXXFLAGS="))
+    assert "-O3" in flags.split()
+    assert "--no-cache-dir" in installation
+
+
 def test_each_measurement_has_one_definition_and_a_script(load):
     catalog = load("catalog")
     known = catalog.measurements_of(catalog.TABLES)
