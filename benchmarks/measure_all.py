@@ -6,7 +6,8 @@
     benchmarks/measure_all.py NAME...           only these
 
 It installs mrcore from this checkout and the peers into environments below DIR, and makes the inputs there. The machine
-must be otherwise idle. A measurement that fails does not stop the others; the exit status is then 1.
+must be otherwise idle. A measurement that fails does not stop the others; the exit status is then 1. On a virtual
+machine, a measurement also fails if the hypervisor gave more than 5 % of the processor time to other machines.
 
 Each result is saved as soon as it is measured, and replaces the earlier one. In the tables, a footnote marks the
 results that are older than the last run of everything, or that come from another machine or version.
@@ -32,6 +33,8 @@ from published.catalog import TABLES, Tables, measurements_of, quantities_of
 from published.results import RESULTS_FILE, Results, load, read_comparisons, save
 from published.rows import Measurement
 from published.workspace import BENCHMARKS, PYTHON, ROOT, Workspace
+
+STOLEN_SHARE_MAX = 0.05
 
 DESCRIBE = """\
 import json, platform, mrcore
@@ -129,12 +132,14 @@ def measure_each(
     for measurement in chosen:
         print(f"\n==== {measurement.name}: {command_of(measurement)}", flush=True)
         start_s = time.monotonic()
+        stolen_before_s = stolen_seconds_per_core()
         with tempfile.TemporaryDirectory() as folder:
             report = Path(folder, "comparisons.json")
             command = workspace.resolve([PYTHON, BENCHMARKS / measurement.script, *measurement.words, "--json", report])
             variables = {name: workspace.resolve([word])[0] for name, word in measurement.variables.items()}
             try:
                 subprocess.run(command, env=os.environ | variables, stdin=subprocess.DEVNULL, check=True)
+                check_steal_time(stolen_seconds_per_core() - stolen_before_s, time.monotonic() - start_s)
                 results.comparisons[measurement.name] = read_comparisons(report, quantities_of(measurement, tables))
             except (subprocess.CalledProcessError, ValueError) as error:
                 print(f"{measurement.name}: {error}", file=sys.stderr, flush=True)
@@ -153,6 +158,24 @@ def measure_each(
             results.measured[measurement.name] |= {"setting": setting, "versions": versions}
         save(results, path)
     return failed
+
+
+def stolen_seconds_per_core(counters: Path = Path("/proc/stat")) -> float:
+    """Returns for how long since the boot a hypervisor has kept a core waiting, on average."""
+    cores = [line.split() for line in counters.read_text().splitlines() if re.match(r"cpu\d", line)]
+    return sum(int(core[8]) for core in cores) / len(cores) / os.sysconf("SC_CLK_TCK")
+
+
+def check_steal_time(stolen_s: float, elapsed_s: float) -> None:
+    """Raises ValueError if the cores had to wait so long that the timings are distorted.
+
+    Pairs of runs do not cancel this out, because the waits come in bursts, and a short run may fall within one.
+    """
+    if stolen_s > STOLEN_SHARE_MAX * elapsed_s:
+        raise ValueError(
+            f"the hypervisor took {stolen_s / elapsed_s:.0%} of the processor time, and the limit is "
+            f"{STOLEN_SHARE_MAX:.0%}: measure again when `vmstat 1` shows no steal time (st) under load"
+        )
 
 
 def versions_of(measurement: Measurement, workspace: Workspace) -> dict[str, str]:

@@ -3,6 +3,7 @@
 import dataclasses
 import importlib
 import json
+import os
 import re
 import sys
 from pathlib import Path
@@ -33,7 +34,8 @@ def load(monkeypatch):
 
 @pytest.fixture
 def installed(load, tmp_path, monkeypatch):
-    """A workspace that runs scripts with this Python."""
+    """A workspace that runs scripts with this Python, on a machine from which no hypervisor takes time."""
+    monkeypatch.setattr(load("measure_all"), "stolen_seconds_per_core", lambda: 0.0)
     workspace = load("workspace").Workspace(tmp_path, Path(sys.executable))
     monkeypatch.setattr(workspace, "output_of", lambda *_: "commit\n")  # the tree need not be a repository
     monkeypatch.setattr(workspace, "versions_in", lambda _: {"fast": "1", "unused": "1"})
@@ -82,6 +84,28 @@ def test_nothing_of_a_failed_script_is_kept_or_shown(load, measured):
     assert list(results.comparisons) == list(results.measured) == ["good"]
     with pytest.raises(load("results").MissingResultError, match=r"run benchmarks/measure_all\.py wrong"):
         load("pages").table_of(tables["wrong"], results)
+
+
+def test_a_measurement_is_refused_if_the_hypervisor_took_the_cores(load, measured, installed, monkeypatch, capsys):
+    tables, _, path = measured
+    saved = path.read_bytes()
+    measurement = dataclasses.replace(tables["good"][0].measurement, name="disturbed")
+    monkeypatch.setattr(load("measure_all"), "stolen_seconds_per_core", iter([50.0, 3650.0]).__next__)
+    results = load("results").load(path)
+    assert load("measure_all").measure_each([measurement], tables, installed, SETTING, results, path) == ["disturbed"]
+    assert "disturbed" not in results.comparisons and path.read_bytes() == saved
+    assert "disturbed: the hypervisor took" in capsys.readouterr().err
+
+
+def test_steal_time_is_the_mean_of_the_cores_in_seconds(load, tmp_path):
+    second = os.sysconf("SC_CLK_TCK")
+    (tmp_path / "stat").write_text(
+        f"cpu  1 2 3 4 5 6 7 {8 * second} 9 10\n"
+        f"cpu0 1 2 3 4 5 6 7 {2 * second} 9 10\n"
+        f"cpu1 1 2 3 4 5 6 7 {6 * second} 9 10\n"
+        "intr 1 2\n"
+    )
+    assert load("measure_all").stolen_seconds_per_core(tmp_path / "stat") == 4
 
 
 def test_a_negative_time_is_refused(load, tmp_path):
