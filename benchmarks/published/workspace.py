@@ -107,7 +107,7 @@ def environment(name: str, peers: Sequence[str], others: Sequence[str] = (), pyt
             create = ("micromamba", "create", "--quiet", "--yes", "--override-channels", "--channel", "conda-forge")
             workspace.run(*create, "--prefix", folder, f"python={python}", "pip")
         # pip compiles fastText, whose source lacks the header cstdint. The variable replaces Python's own flags, and
-        # without optimization fastText takes nine times as long. pip's cache may hold such a build, made for the tests.
+        # without optimization fastText is many times slower. pip's cache may hold such a build, made for the tests.
         flags = "CXXFLAGS=-O3 -DNDEBUG -include cstdint"
         install = (folder / "bin/python", "-m", "pip", "install", "--quiet", "--no-cache-dir")
         workspace.run("env", flags, *install, *peers, *others)
