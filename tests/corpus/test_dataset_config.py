@@ -1,8 +1,11 @@
 """Hugging Face's ``load_dataset`` finds the kept documents in an output, and no report."""
 
+import importlib.util
 import json
 import os
 import re
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -17,6 +20,17 @@ INLINE = mr.Inline()
 CONFIG = ".huggingface.yaml"
 HEAD = "configs:\n- config_name: default\n  data_files:\n"
 DESCRIPTION = re.compile(r'  description: "mrcore output [0-9a-f]{32}"\n')
+LOAD_DATASET = """\
+import json, sys, datasets
+print(json.dumps(datasets.load_dataset(sys.argv[1], split="train", cache_dir="cache").to_list()))
+"""
+needs_datasets = pytest.mark.skipif(not importlib.util.find_spec("datasets"), reason="needs Hugging Face's datasets")
+
+
+def load_dataset(folder):
+    # The library starts the resource tracker of multiprocessing, which ends only with the process that started it.
+    environment = os.environ | {"HF_HOME": os.path.abspath("hub"), "HF_HUB_OFFLINE": "1"}
+    return json.loads(subprocess.check_output([sys.executable, "-c", LOAD_DATASET, folder], env=environment))
 
 
 def write_texts(files):
@@ -86,31 +100,23 @@ def test_the_description_depends_on_the_documents_and_not_on_the_tasks(write):
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore")  # the library's own
+@needs_datasets
 @pytest.mark.parametrize("form", ["none", "gzip", "parquet"])
-def test_load_dataset_sees_the_kept_documents(monkeypatch, form):
-    monkeypatch.setenv("HF_HOME", os.path.abspath("hub"))
-    monkeypatch.setenv("HF_HUB_OFFLINE", "1")
-    datasets = pytest.importorskip("datasets")
+def test_load_dataset_sees_the_kept_documents(form):
     write_texts({"a*.jsonl": ["mill", "mill"], "b.jsonl": ["mill"], "c/\U0001f600.jsonl": ["river"]})
     if form == "parquet":
         mr.read_jsonl("in").write_parquet("tables", executor=mr.Local(workers=0), split="file")
         mr.read_parquet("tables").dedup().write_like("out", executor=INLINE)
     else:
         mr.read_jsonl("in").dedup().write_like("out", compression=form, executor=INLINE)
-    loaded = datasets.load_dataset("out", split="train", cache_dir=os.path.abspath("cache"))
-    assert loaded.to_list() == [{"text": "mill"}, {"text": "river"}]
+    assert load_dataset("out") == [{"text": "mill"}, {"text": "river"}]
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore")  # the library's own
-def test_load_dataset_never_serves_an_earlier_output_from_its_cache(monkeypatch):
-    monkeypatch.setenv("HF_HOME", os.path.abspath("hub"))
-    monkeypatch.setenv("HF_HUB_OFFLINE", "1")
-    datasets = pytest.importorskip("datasets")
+@needs_datasets
+def test_load_dataset_never_serves_an_earlier_output_from_its_cache():
     for output, text in ("out", "mill"), ("out", "hill"), ("other/out", "till"):
         write_texts({"a.jsonl": [text]})
         os.makedirs("other", exist_ok=True)
         mr.read_jsonl("in").dedup().write_like(output, overwrite=True, executor=INLINE)
-        loaded = datasets.load_dataset(output, split="train", cache_dir=os.path.abspath("cache"))
-        assert loaded.to_list() == [{"text": text}]
+        assert load_dataset(output) == [{"text": text}]
