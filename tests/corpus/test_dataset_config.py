@@ -30,7 +30,7 @@ needs_datasets = pytest.mark.skipif(not importlib.util.find_spec("datasets"), re
 def load_dataset(folder):
     # The library starts the resource tracker of multiprocessing, which ends only with the process that started it.
     environment = os.environ | {"HF_HOME": os.path.abspath("hub"), "HF_HUB_OFFLINE": "1"}
-    return json.loads(subprocess.check_output([sys.executable, "-c", LOAD_DATASET, folder], env=environment))
+    return json.loads(subprocess.check_output([sys.executable, "-P", "-c", LOAD_DATASET, folder], env=environment))
 
 
 def write_texts(files):
