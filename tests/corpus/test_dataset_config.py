@@ -1,6 +1,5 @@
 """Hugging Face's ``load_dataset`` finds the kept documents in an output, and no report."""
 
-import importlib.util
 import json
 import os
 import re
@@ -24,11 +23,11 @@ LOAD_DATASET = """\
 import json, sys, datasets
 print(json.dumps(datasets.load_dataset(sys.argv[1], split="train", cache_dir="cache").to_list()))
 """
-needs_datasets = pytest.mark.skipif(not importlib.util.find_spec("datasets"), reason="needs Hugging Face's datasets")
 
 
 def load_dataset(folder):
-    # The library starts the resource tracker of multiprocessing, which ends only with the process that started it.
+    pytest.importorskip("datasets")
+    # Loading starts the resource tracker of multiprocessing, which ends only with the process that started it.
     environment = os.environ | {"HF_HOME": os.path.abspath("hub"), "HF_HUB_OFFLINE": "1"}
     return json.loads(subprocess.check_output([sys.executable, "-P", "-c", LOAD_DATASET, folder], env=environment))
 
@@ -100,7 +99,6 @@ def test_the_description_depends_on_the_documents_and_not_on_the_tasks(write):
 
 
 @pytest.mark.slow
-@needs_datasets
 @pytest.mark.parametrize("form", ["none", "gzip", "parquet"])
 def test_load_dataset_sees_the_kept_documents(form):
     write_texts({"a*.jsonl": ["mill", "mill"], "b.jsonl": ["mill"], "c/\U0001f600.jsonl": ["river"]})
@@ -113,7 +111,6 @@ def test_load_dataset_sees_the_kept_documents(form):
 
 
 @pytest.mark.slow
-@needs_datasets
 def test_load_dataset_never_serves_an_earlier_output_from_its_cache():
     for output, text in ("out", "mill"), ("out", "hill"), ("other/out", "till"):
         write_texts({"a.jsonl": [text]})
