@@ -90,6 +90,7 @@ OUTPUT_WORK = b"_work"
 OUTPUT_SKIPPED = b"_skipped.jsonl"
 OUTPUT_RECEIPT = b"_receipt.json"
 OUTPUT_VERSION = 7  # the version in the manifest of an output folder: docs/reference/formats/output.md
+REPORT_MARKER = b"_mrcore_report"  # marks a directory as the report of a job, which is never input
 # Entries in the output of a stream, which may still be running.
 OUTPUT_STREAM = b"_stream"
 OUTPUT_STAGED = b"_staged"
