@@ -65,7 +65,7 @@ def test_help_loads_no_dependency_and_no_engine(tmp_path: Path) -> None:
     packages = {module.split(".")[1] for module in modules if module.startswith("mrcore.")}
     assert packages <= {"base", "cli", "errors", "version"}
     of_base = {module.split(".")[2] for module in modules if module.startswith("mrcore.base.")}
-    assert of_base <= {"config", "notes", "terminal", "tuples", "urls"}
+    assert of_base <= {"config", "notes", "shell", "terminal", "tuples", "urls"}
 
 
 JOBS = ["wordcount", "distinct", "ngrams", "distinct --approx", "top 3", "index"]
