@@ -686,11 +686,14 @@ class JobScope:
         consume_standard_input(self._inputs)
         if self._record is not None and self._history is not None:
             from mrcore.net.process_clock import process_clock
+            from mrcore.storage.outputs.output_stamps import stamp_fields
 
             self._history.tick()  # the progress of a short job is written only here
             self._record.log_event("counters", at=process_clock().stamp(), counters=dict(counters))
             self._end_events(None)
-            extra_fields = {"translation": dict(translation)} if translation else {}
+            extra_fields = stamp_fields(None if self._sinks.main is None else self._sinks.main.path)
+            if translation:
+                extra_fields["translation"] = dict(translation)
             self._record.end("succeeded", "", counters=dict(counters), **extra_fields)
 
     def _history_fields(self, workers: int) -> dict[str, object]:
