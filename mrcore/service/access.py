@@ -50,6 +50,14 @@ class Caller(NamedTuple):
         """Returns whether the token has this scope, or a higher one."""
         return SCOPES.index(self.scope) >= SCOPES.index(scope)
 
+    @property
+    def sees_outside(self) -> bool:
+        """Whether the caller may know of jobs and streams that ran outside the service.
+
+        They have no owner. ``--allow`` did not confine them, so their records may quote any file of the machine.
+        """
+        return self.may("admin")
+
     def check_owns(self, subject: str, owner: str) -> None:
         """Raises Refusal unless the caller owns the job or stream, or is an admin."""
         if owner != self.name and not self.may("admin"):

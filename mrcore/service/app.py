@@ -12,7 +12,7 @@ from starlette.routing import Route, Router
 from mrcore.service.access import Caller
 from mrcore.service.gate import HEADERS, address_of
 from mrcore.service.openapi import PROBLEM, document_of
-from mrcore.service.operations import Call, OperationHandler
+from mrcore.service.operations import API, Call, OperationHandler
 from mrcore.service.refusal import Refusal, disk_refusal
 from mrcore.service.routes import cluster, health, jobs, live, outputs, pages, streams, tasks, tokens, views
 
@@ -90,6 +90,8 @@ class _PathHandler:
             raise Refusal(405, "no_method", f"{request.method} is not allowed here: use {allowed}", {"Allow": allowed})
         scope = performer.operation.scope
         caller = Caller("", "viewer", address=address_of(request)) if scope is None else gate.admit(request, scope)
+        if self._path.startswith(f"{API}/jobs/{{id}}"):  # checked here, so that no route can forget it
+            self._service.jobs.check_visible(caller, request.path_params["id"])
         return await performer(Call(self._service, request, caller))
 
     def _refuse(self, request: Request, refusal: Refusal) -> Response:

@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import os
 from collections import OrderedDict
+from typing import NamedTuple
 
 import msgspec
 
@@ -18,7 +19,15 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection
 
+    from mrcore.service.messages import Job
+
 KEPT_MAX = 2000
+
+
+class _Event(NamedTuple):
+    number: int
+    frame: bytes
+    is_outside: bool  # its job ran outside the service
 
 
 class Changes:
@@ -31,19 +40,27 @@ class Changes:
 
     def __init__(self) -> None:
         self._instance_id = os.urandom(4).hex()  # invalidates event IDs from before a restart
-        self._events: OrderedDict[str, tuple[int, bytes]] = OrderedDict()  # by job, the newest last
+        self._events: OrderedDict[str, _Event] = OrderedDict()  # by job, the newest last
         self._last_evicted_number = 0
         self.number = 0
         self._changed = asyncio.Event()
         self.is_closed = False
 
-    def publish(self, job_id: str, kind: str, content: object) -> None:
+    def publish_job(self, job: Job) -> None:
+        """Publishes the new state of a job."""
+        self._publish(job.id, "job", job, is_outside=not job.owner)
+
+    def publish_deletion(self, job_id: str, *, is_outside: bool) -> None:
+        """Publishes that a job was deleted. ``is_outside`` means that it ran outside the service."""
+        self._publish(job_id, "deleted", {"id": job_id}, is_outside=is_outside)
+
+    def _publish(self, job_id: str, kind: str, content: object, *, is_outside: bool) -> None:
         """Publishes an event about a job, replacing its previous event, and wakes the listeners."""
         self.number += 1
-        self._events[job_id] = self.number, self.frame(kind, content)
+        self._events[job_id] = _Event(self.number, self.frame(kind, content), is_outside)
         self._events.move_to_end(job_id)
         if len(self._events) > KEPT_MAX:
-            self._last_evicted_number = self._events.popitem(last=False)[1][0]
+            self._last_evicted_number = self._events.popitem(last=False)[1].number
         self._wake()
 
     def frame(self, kind: str, content: object) -> bytes:
@@ -57,16 +74,20 @@ class Changes:
         is_ours = instance_id == self._instance_id and number.isascii() and number.isdigit() and len(number) < 20
         return int(number) if is_ours and int(number) <= self.number else None
 
-    def since(self, number: int, jobs: Collection[str]) -> bytes | None:
-        """Returns the encoded events after ``number`` for ``jobs`` (all if empty), or None if some were evicted."""
+    def since(self, number: int, jobs: Collection[str], *, with_outside: bool) -> bytes | None:
+        """Returns the encoded events after ``number`` for ``jobs`` (all if empty), or None if some were evicted.
+
+        Args:
+            with_outside: whether to include the jobs that ran outside the service.
+        """
         if number < self._last_evicted_number:
             return None
         frames = []
-        for job_id, (event_number, frame) in reversed(self._events.items()):
-            if event_number <= number:
+        for job_id, event in reversed(self._events.items()):
+            if event.number <= number:
                 break
-            if not jobs or job_id in jobs:
-                frames.append(frame)
+            if (not jobs or job_id in jobs) and (with_outside or not event.is_outside):
+                frames.append(event.frame)
         return b"".join(reversed(frames))
 
     async def wait(self, number: int, seconds: float) -> None:

@@ -184,6 +184,7 @@ class Cluster(Struct, kw_only=True):
     Attributes:
         coordinator: the value of ``--coordinator``.
         at: when the coordinator responded. ``members``, ``ring`` and ``datasets`` may be some seconds older.
+        jobs: empty unless the caller is an admin, because they include jobs from outside the service.
         coordinators: empty if there is only one, in which case ``log`` is null.
         missing: why there is no data for ``members``, ``ring`` or ``datasets``, keyed by field name.
     """

@@ -74,6 +74,11 @@ class JobController:
             raise no_job(identity)
         return job_of(record)
 
+    def check_visible(self, caller: Caller, identity: str) -> None:
+        """Raises Refusal, as for an unknown job, if the job ran outside the service and the caller may not see it."""
+        if not caller.sees_outside and not self.job(identity).owner:
+            raise no_job(identity)
+
     def detail(self, identity: str) -> JobDetail:
         """Returns the full description of a job."""
         if (record := job_by_id(identity)) is not None:
@@ -146,7 +151,7 @@ class JobController:
 
         if (earlier := await self._database.write(write)) is None:
             self._watch.add(order)
-            self._changes.publish(job.id, "job", self._watch.with_live_state(job))
+            self._changes.publish_job(self._watch.with_live_state(job))
         return earlier
 
     def _repeat(self, row: tuple[bytes, str], digest: bytes) -> Job:
@@ -248,7 +253,7 @@ class JobController:
             await _remove(record)
         await self._database.write(lambda db: drop_job(db, identity))
         remove_variables(variables_path(self._database.folder, job.id))
-        self._changes.publish(identity, "deleted", {"id": identity})
+        self._changes.publish_deletion(identity, is_outside=not job.owner)
 
     def _check_owner(self, caller: Caller, identity: str) -> Job:
         job = self.job(identity)

@@ -14,6 +14,8 @@ from mrcore.service.messages import Job, JobPage, Limit, State
 _JOB = msgspec.json.Decoder(Job)
 _Short = Annotated[str, msgspec.Meta(max_length=200)]
 WORDS_MAX = 300  # characters of searchable text per job
+SUBMITTED = "owner != ''"
+"""The SQL condition that leaves out the jobs that ran outside the service."""
 
 
 class JobFilter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -81,14 +83,19 @@ def decode_job(data: bytes) -> Job:
     return _JOB.decode(data)
 
 
-def find_jobs(db: sqlite3.Connection, query: JobFilter) -> JobPage:
-    """Returns a page of matching jobs, newest first. Counting the matches takes one pass over an index."""
+def find_jobs(db: sqlite3.Connection, query: JobFilter, *, with_outside: bool) -> JobPage:
+    """Returns a page of matching jobs, newest first. Counting the matches takes one pass over an index.
+
+    Args:
+        with_outside: whether to include the jobs that ran outside the service.
+    """
     equal = {"state": query.state, "owner": query.owner, "verb": query.verb}
     conditions = [(f"{name} = ?", value) for name, value in equal.items() if value is not None]
     conditions += [("instr(words, ?)", word) for word in query.search.casefold().split()]
-    where = " AND ".join(["1", *[text for text, _ in conditions]])
+    where = " AND ".join(["1" if with_outside else SUBMITTED, *[text for text, _ in conditions]])
     values = [value for _, value in conditions]
-    table = "jobs" if len(conditions) == (query.state is not None) else "jobs INDEXED BY jobs_to_search"
+    is_by_state_alone = with_outside and len(conditions) == (query.state is not None)
+    table = "jobs" if is_by_state_alone else "jobs INDEXED BY jobs_to_search"
     (total,) = db.execute(f"SELECT count(*) FROM {table} WHERE {where}", values).fetchone()
     page = f"SELECT id FROM {table} WHERE {where} AND id < ? ORDER BY id DESC LIMIT ?"
     rows = db.execute(
@@ -99,6 +106,7 @@ def find_jobs(db: sqlite3.Connection, query: JobFilter) -> JobPage:
     return JobPage(jobs, jobs[-1].id if len(rows) > query.limit else None, total)
 
 
-def count_jobs(db: sqlite3.Connection) -> dict[str, int]:
-    """Returns how many jobs have each state."""
-    return dict(db.execute("SELECT state, count(*) FROM jobs GROUP BY state").fetchall())
+def count_jobs(db: sqlite3.Connection, *, with_outside: bool) -> dict[str, int]:
+    """Returns how many jobs have each state, with or without those that ran outside the service."""
+    rows = "jobs" if with_outside else f"jobs INDEXED BY jobs_to_search WHERE {SUBMITTED}"
+    return dict(db.execute(f"SELECT state, count(*) FROM {rows} GROUP BY state").fetchall())

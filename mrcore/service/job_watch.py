@@ -261,7 +261,7 @@ class JobWatch:
             followed.job = job
             followed.published_s = now
             if job.state == followed.written:
-                self._changes.publish(job.id, "job", job)
+                self._changes.publish_job(job)
         if job.state == followed.written:
             return
         if job.state != RUNNING and followed.process and followed.process.pid != record.about.get("pid"):
@@ -274,7 +274,7 @@ class JobWatch:
         try:
             await self._database.write(write)
         finally:  # publish after the write, so that listeners find the new state in lists
-            self._changes.publish(job.id, "job", job)
+            self._changes.publish_job(job)
         followed.written = job.state
         if job.state != RUNNING:
             del self._followed[job.id]
@@ -287,7 +287,7 @@ class JobWatch:
             await self._database.write(lambda db: drop_job(db, identity))
             del self._followed[identity]
             self._meters.forget(identity)
-            self._changes.publish(identity, "deleted", {"id": identity})
+            self._changes.publish_deletion(identity, is_outside=followed.ticket is None)
             return
         try:
             error = (

@@ -94,6 +94,7 @@ class Job(Struct, kw_only=True):
 
     Attributes:
         owner: the name of the token that submitted it, or empty if it was started directly on the service's machine.
+            Only admins see such jobs.
         inputs: the first five inputs.
         phase: the running phase, which is number ``stage`` of ``stages``.
         operators: the operators that the running phase executes.

@@ -60,13 +60,14 @@ class StreamController:
         self._end_requests: set[tuple[str, str]] = set()  # (stream ID, action) of each running stop or drain command
         self.restarts = StreamRestarts(database, self._lifecycle_lock, settings.restarts_max, self._restart, note)
 
-    async def all(self) -> list[Stream]:
-        """Returns all streams."""
-        return [self._with_pending_actions(stream) for stream in await asyncio.to_thread(all_streams)]
+    async def all(self, caller: Caller) -> list[Stream]:
+        """Returns all streams that the caller may see."""
+        streams = await asyncio.to_thread(all_streams, with_outside=caller.sees_outside)
+        return [self._with_pending_actions(stream) for stream in streams]
 
-    async def detail(self, identity: str) -> StreamDetail:
-        """Returns the full description of a stream."""
-        if (stream := await asyncio.to_thread(find_stream, identity)) is None:
+    async def detail(self, caller: Caller, identity: str) -> StreamDetail:
+        """Returns the full description of a stream. One that the caller may not see counts as unknown."""
+        if (stream := await asyncio.to_thread(find_stream, identity, with_outside=caller.sees_outside)) is None:
             raise Refusal(
                 404, "no_stream", f"no stream {identity}: it was deleted or never existed: see 'mrcore stream list'"
             )
@@ -101,7 +102,7 @@ class StreamController:
 
     async def start_again(self, caller: Caller, identity: str, key: str | None) -> Stream:
         """Starts a stream with its last submission. Its paths and options are validated again."""
-        stream = _check_owner(caller, await self.detail(identity))
+        stream = _check_owner(caller, await self.detail(caller, identity))
         if stream.submission is None:
             raise _not_served(identity, "run its command again")
         return await self.start(caller, stream.submission, key, identity)
@@ -119,7 +120,7 @@ class StreamController:
                     "key",
                 )
             if row is not None:
-                return brief(await self.detail(row[1]))
+                return brief(await self.detail(caller, row[1]))
             folder, order = await asyncio.to_thread(self._prepare, caller, submission, expected_id)
             await self._database.write(lambda db: audit(db, caller, "started stream", folder.id))
             await self._launch(folder, order)
@@ -129,7 +130,7 @@ class StreamController:
                 await self._database.write(
                     lambda db: db.execute("INSERT OR IGNORE INTO keys VALUES (?,?,?,?,?)", key_row)
                 )
-            return brief(await self.detail(folder.id))
+            return brief(await self.detail(caller, folder.id))
 
     async def _restart(self, folder: StreamFolder, last: StreamOrder) -> None:
         """Restarts a crashed stream after validating its paths and options again.
@@ -237,7 +238,7 @@ class StreamController:
     async def end(self, who: Caller, identity: str, action: Literal["stop", "drain", "kill"]) -> Stream:
         """Requests a stream to stop, drain or be killed, and returns its summary without waiting."""
         async with self._lifecycle_lock:
-            stream = _check_owner(who, await self.detail(identity))
+            stream = _check_owner(who, await self.detail(who, identity))
             folder = StreamFolder(identity)
             if stream.state not in (("running", "draining") if action == "drain" else (*ALIVE, "restarting")):
                 remedy = "drain it once it is running" if action == "drain" else "there is nothing to stop"
@@ -259,7 +260,7 @@ class StreamController:
                 self._request_end(identity, action, record.state)
             with contextlib.suppress(Refusal):  # stopping must work on a full disk, since it frees space
                 await self._database.write(lambda db: audit(db, who, _AUDITED[action], identity))
-            return brief(await self.detail(identity))
+            return brief(await self.detail(who, identity))
 
     def _request_end(self, identity: str, action: str, state: str) -> None:
         """Runs ``mrcore stream ACTION`` in the background, unless it is already running for this stream."""
@@ -276,7 +277,7 @@ class StreamController:
     async def delete(self, who: Caller, identity: str) -> None:
         """Deletes the record and log of a stream that has ended. Its state and output are kept."""
         async with self._lifecycle_lock:
-            if _check_owner(who, await self.detail(identity)).state in ALIVE:
+            if _check_owner(who, await self.detail(who, identity)).state in ALIVE:
                 raise Refusal(409, "not_ended", f"stream {identity} has not ended: stop it first")
             await self._database.write(lambda db: audit(db, who, "deleted stream", identity))
             await asyncio.to_thread(_forget, identity)

@@ -99,8 +99,13 @@ def run_id_of(record: StreamRecord | None) -> str:
     return "" if record is None else f"{record.pid} {record.started}"
 
 
-def find_stream(identity: str, *, is_whole: bool = True) -> StreamDetail | None:
-    """Returns a stream, or None if it is unknown. Without ``is_whole``, only the summary fields are filled."""
+def find_stream(identity: str, *, is_whole: bool = True, with_outside: bool = True) -> StreamDetail | None:
+    """Returns a stream, or None if it is unknown.
+
+    Args:
+        is_whole: if false, only the summary fields are filled.
+        with_outside: if false, nothing is shown of a run that the service did not start.
+    """
     if not ID.fullmatch(identity):
         return None
     folder = StreamFolder(identity)
@@ -115,20 +120,28 @@ def find_stream(identity: str, *, is_whole: bool = True) -> StreamDetail | None:
             return None
         if (folder.is_alive, folder.order(), record_of(identity, state)) == (is_alive, order, record):
             break
+    if not with_outside:
+        if order is None or not stream.owner:
+            return None
+        if record is not None and record.pid != folder.pid:  # another run on the same state, which may be a manual one
+            stream.output = order.submission.output or ""
+            stream.started = order.started
+            if run_id_of(record) != order.previous:  # it came after the service's run, so the error is its own
+                stream.error = None
+            return stream
     status = None if record is None else read_status(os.fsencode(record.state), _Whole if is_whole else _Brief)
     if record is not None and status is not None and status.pid == record.pid:
         _add_status(stream, status)
     return stream
 
 
-def all_streams() -> list[Stream]:
-    """Returns all streams, running ones first, then newest first."""
+def all_streams(*, with_outside: bool) -> list[Stream]:
+    """Returns all streams, running ones first, then newest first. See :func:`find_stream` for ``with_outside``."""
     identities = dict.fromkeys(
         [*served_ids(), *[stream_id(os.fsencode(state_of(record))) for record in list_records()]]
     )
-    summaries = [
-        brief(stream) for identity in identities if (stream := find_stream(identity, is_whole=False)) is not None
-    ]
+    streams = [find_stream(identity, is_whole=False, with_outside=with_outside) for identity in identities]
+    summaries = [brief(stream) for stream in streams if stream is not None]
     return sorted(
         summaries, key=lambda summary: (summary.state in ALIVE, summary.started or "", summary.id), reverse=True
     )

@@ -15,7 +15,7 @@ import time
 import msgspec
 
 from mrcore.errors import MrcoreError
-from mrcore.service.job_index import put_job
+from mrcore.service.job_index import SUBMITTED, put_job
 from mrcore.service.job_order import JobOrder
 from mrcore.service.job_reading import job_of, order_of
 from mrcore.service.job_variables import sweep_variables
@@ -78,7 +78,7 @@ class Upkeep:
             try:
                 self._database.check()
                 if not self.is_indexed:
-                    await self._sync_index(lambda: swept_ids(served_folder()), "owner != ''")
+                    await self._sync_index(lambda: swept_ids(served_folder()), is_outside=False)
                 await self._sync_local_jobs()
                 self.is_indexed = True
                 if time.monotonic() >= sweep_at:
@@ -97,11 +97,16 @@ class Upkeep:
             changed_ns = os.stat(jobs_folder()).st_mtime_ns
         if changed_ns != self._seen_ns:
             is_settled = time.time_ns() - changed_ns > 1e9  # until then, another change may get the same mtime
-            await self._sync_index(lambda: record_ids(jobs_folder()), "owner = ''")
+            await self._sync_index(lambda: record_ids(jobs_folder()), is_outside=True)
             self._seen_ns = changed_ns if is_settled else -1
 
-    async def _sync_index(self, list_records: Callable[[], list[str]], where: str) -> None:
-        """Adds index rows for new records, and removes the rows of finished jobs whose record is gone."""
+    async def _sync_index(self, list_records: Callable[[], list[str]], *, is_outside: bool) -> None:
+        """Adds index rows for new records, and removes the rows of finished jobs whose record is gone.
+
+        Args:
+            is_outside: whether the records are those of the jobs that ran outside the service, or those of its own.
+        """
+        where = "owner = ''" if is_outside else SUBMITTED
 
         def differences(db: sqlite3.Connection) -> tuple[list[str], list[str]]:
             unindexed = dict.fromkeys(list_records())
@@ -112,7 +117,7 @@ class Upkeep:
             return list(unindexed), gone
 
         new, gone = await self._database.read(differences)
-        await self._forget([job_id for job_id in gone if job_by_id(job_id) is None])
+        await self._forget([job_id for job_id in gone if job_by_id(job_id) is None], is_outside=is_outside)
         while new:  # the newest first
             batch = new[-BATCH:]
             new = new[:-BATCH]
@@ -125,20 +130,20 @@ class Upkeep:
                 if job.state == RUNNING:
                     self._watch.follow(job.id)
                 elif self.is_indexed:
-                    self._changes.publish(job.id, "job", job)
+                    self._changes.publish_job(job)
 
-    async def _forget(self, identities: list[str]) -> None:
+    async def _forget(self, identities: list[str], *, is_outside: bool) -> None:
         rows = [(job_id,) for job_id in identities]
         if rows:
             await self._database.write(lambda db: db.executemany("DELETE FROM jobs WHERE id = ?", rows))
         for identity in identities:
-            self._changes.publish(identity, "deleted", {"id": identity})
+            self._changes.publish_deletion(identity, is_outside=is_outside)
 
     async def _sweep(self) -> None:
         """Removes expired jobs, idempotency keys, sessions, audit entries, bundles and stale output owners."""
         old = await self._database.read(self._old_jobs)
         for start in range(0, len(old), BATCH):
-            await self._forget(await asyncio.to_thread(_remove_records, old[start : start + BATCH]))
+            await self._forget(await asyncio.to_thread(_remove_records, old[start : start + BATCH]), is_outside=False)
 
         def forget(db: sqlite3.Connection) -> None:
             db.execute("DELETE FROM keys WHERE created < ?", (time_text(time.time() - KEYS_S),))
@@ -160,7 +165,7 @@ class Upkeep:
         """Returns the IDs of finished service jobs that exceed the history's count or age limit."""
         since = time_text(max(0.0, time.time() - self._settings.keep_s))
         keep = self._settings.keep_jobs
-        ended = "SELECT id, ended FROM jobs INDEXED BY jobs_to_search WHERE owner != '' AND ended NOT NULL"
+        ended = f"SELECT id, ended FROM jobs INDEXED BY jobs_to_search WHERE {SUBMITTED} AND ended NOT NULL"
         rows = enumerate(db.execute(f"{ended} ORDER BY id DESC"))
         return [identity for number, (identity, end) in rows if number >= keep or end < since]
 

@@ -1,18 +1,23 @@
 """What a listener gets that has not read for a while."""
 
+import re
+
 from mrcore.service.changes import KEPT_MAX, Changes
+from mrcore.service.messages import Job
 
 
 def test_a_listener_gets_only_the_newest_state_of_each_job():
     changes = Changes()
     for number in range(10_000):
-        changes.publish("ab"[number % 2], "job", number)
-    assert [line for line in changes.since(0, ()).split(b"\n") if b"data" in line] == [b"data: 9998", b"data: 9999"]
-    assert changes.since(0, ["a"]).count(b"data") == 1 and changes.since(changes.number, ()) == b""
+        changes.publish_job(Job(id="ab"[number % 2], state="running", name=str(number), verb="run", submitted=""))
+    assert re.findall(rb'"name":"(\d+)"', changes.since(0, (), with_outside=True)) == [b"9998", b"9999"]
+    assert changes.since(0, ["a"], with_outside=True).count(b"data") == 1
+    assert changes.since(changes.number, (), with_outside=True) == b""
 
 
 def test_a_listener_must_start_over_when_changes_were_discarded():
     changes = Changes()
     for number in range(KEPT_MAX + 1):
-        changes.publish(str(number), "job", number)
-    assert changes.since(0, ()) is None and changes.since(1, ()).count(b"data") == KEPT_MAX
+        changes.publish_deletion(str(number), is_outside=False)
+    assert changes.since(0, (), with_outside=False) is None
+    assert changes.since(1, (), with_outside=False).count(b"data") == KEPT_MAX

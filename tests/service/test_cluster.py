@@ -66,6 +66,8 @@ def test_jobs_wait_for_a_worker_are_cancelled_and_give_the_same_bytes(cluster, s
     doomed = service.submit()
     wait_for(lambda: "no worker" in (service.get(f"jobs/{doomed}")["pending_reason"] or ""))
     seen(service, lambda found: found["jobs"] and "no worker" in found["jobs"][0]["waits"])
+    viewer = service.new_token("viewer", "viewer")
+    assert service.get("cluster", token=viewer)["jobs"] == []
     assert service.ask("POST", f"jobs/{doomed}/cancel").status == 202
     assert service.ended(doomed)["state"] == "cancelled"
     seen(service, lambda found: not found["jobs"])

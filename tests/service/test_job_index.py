@@ -34,9 +34,9 @@ def db(tmp_path_factory):
     ],
 )
 def test_pages_have_each_job_that_fits_once(db, wanted, fits):
-    pages = [find_jobs(db, JobFilter(limit=1000, **wanted))]
+    pages = [find_jobs(db, JobFilter(limit=1000, **wanted), with_outside=True)]
     while pages[-1].next is not None:
-        pages.append(find_jobs(db, JobFilter(limit=1000, cursor=pages[-1].next, **wanted)))
+        pages.append(find_jobs(db, JobFilter(limit=1000, cursor=pages[-1].next, **wanted), with_outside=True))
     numbers = [number for number in reversed(range(20_000)) if fits(number)]
     assert [int(job.id) for page in pages for job in page.jobs] == numbers
     assert {page.total for page in pages} == {len(numbers)}

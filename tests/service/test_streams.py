@@ -170,7 +170,7 @@ def test_a_manually_started_stream_is_listed_and_only_an_admin_ends_it(service):
     assert (stream["state"], stream["owner"], stream["watermark"]) == ("drained", "", "end")
     assert service.get(f"streams/{stream['id']}")["rows_in"] == 3
     eve = service.new_token("eve", "submitter")
-    assert service.ask("POST", f"streams/{stream['id']}/stop", token=eve).is_problem(403, "not_owner")
+    assert service.ask("POST", f"streams/{stream['id']}/stop", token=eve).is_problem(404, "no_stream")
     assert service.ask("POST", f"streams/{stream['id']}/start").is_problem(409, "not_served")
 
 
@@ -183,10 +183,13 @@ def test_a_submitter_cannot_end_a_manual_run_on_the_state_of_their_stream(servic
     with subprocess.Popen(words, env=service.env, cwd=service.data, stdin=subprocess.DEVNULL) as by_hand:
         try:
             wait_for(lambda: service.get(f"streams/{identity}")["state"] == "running")
-            assert service.ask("POST", f"streams/{identity}/stop", token=ida).is_problem(403, "not_owner")
+            assert service.ask("POST", f"streams/{identity}/stop", token=ida).is_problem(404, "no_stream")
         finally:
             by_hand.kill()
     wait_for(lambda: service.get(f"streams/{identity}")["owner"] == "ida")
+    assert "i.out" in service.get(f"streams/{identity}")["output"]
+    stream = service.get(f"streams/{identity}", token=ida)
+    assert (stream["output"], stream["partitions"], stream["can_start"]) == ("ida.out", [], True)
 
 
 def test_an_invalid_stream_is_refused_before_a_process_starts(service):

@@ -55,7 +55,7 @@ def add_parser(verbs: Commands) -> None:
     service_group.add_argument(
         "--scope",
         choices=("viewer", "submitter", "admin"),
-        help="viewer: reads all jobs and outputs; submitter: also runs code; admin: full access",
+        help="viewer: reads submitted jobs and their outputs; submitter: also runs code; admin: full access",
     )
     service_group.add_argument("--name", metavar="NAME", help="token name, recorded as the owner of its jobs")
     service_group.add_argument("--expires", metavar="TIME", help="lifetime, such as 30d (default: unlimited)")

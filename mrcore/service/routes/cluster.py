@@ -17,7 +17,10 @@ async def show_cluster(call: Call) -> Cluster:
     machine = await machine_of(service)
     if not service.settings.cluster:
         return Cluster(at=time_text(), machine=machine)
-    return cluster_of(await service.cluster.snapshot(), machine, service.settings.cluster[0].partition("=")[2])
+    cluster = cluster_of(await service.cluster.snapshot(), machine, service.settings.cluster[0].partition("=")[2])
+    if not call.who.sees_outside:  # the coordinator does not know which of its jobs came from this service
+        cluster.jobs = []
+    return cluster
 
 
 async def list_workers(call: Call) -> WorkerList:

@@ -56,11 +56,12 @@ async def show_metrics(call: Call) -> Response:
     """Sends metrics for Prometheus: those of the service, followed by those of its cluster."""
     service = call.service
     jobs = Metric("mrcore_jobs", "Jobs in the history.", "state")
-    counts = await service.database.read(count_jobs)
+    with_outside = call.who.sees_outside
+    counts = await service.database.read(lambda db: count_jobs(db, with_outside=with_outside))
     for state in get_args(State):
         jobs.set(counts.get(state, 0), state)
-    streams = await asyncio.to_thread(metrics_of, await service.streams.all())
-    metrics = [jobs, *service.meters.metrics(), *streams, service.requests]
+    streams = await asyncio.to_thread(metrics_of, await service.streams.all(call.who))
+    metrics = [jobs, *service.meters.metrics(with_outside=with_outside), *streams, service.requests]
     cluster = b""
     if service.settings.cluster:
         with contextlib.suppress(Refusal):  # the service's own metrics matter most when the cluster is down

@@ -79,9 +79,9 @@ async def submit_job(call: Call, body: Submission) -> Job:
 
 
 async def list_jobs(call: Call, query: JobFilter) -> JobPage:
-    """Lists jobs, the newest first."""
+    """Lists jobs, the newest first. Only an admin sees those that ran outside the service."""
     job_filter = msgspec.structs.replace(query, owner=call.who.name) if query.owner == "me" else query
-    page = await call.service.database.read(lambda db: find_jobs(db, job_filter))
+    page = await call.service.database.read(lambda db: find_jobs(db, job_filter, with_outside=call.who.sees_outside))
     page.jobs = [call.service.watch.with_live_state(job) for job in page.jobs]
     return page
 

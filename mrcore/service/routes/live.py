@@ -63,7 +63,7 @@ async def _event_stream(call: Call, jobs: list[str], *, polls: bool) -> AsyncIte
     try:
         yield b"retry: 1000\n\n"
         while not changes.is_closed and service.gate.caller_of(call.request) is not None:
-            frames = None if number is None else changes.since(number, jobs)
+            frames = None if number is None else changes.since(number, jobs, with_outside=call.who.sees_outside)
             frames = _reset_events(call, jobs) if frames is None else frames
             number = changes.number
             if frames or time.monotonic() >= last_sent_s + KEEP_ALIVE_S:
@@ -85,6 +85,7 @@ def _reset_events(call: Call, jobs: list[str]) -> bytes:
     frames = [changes.frame("reset", {})]
     for identity in jobs:
         try:
+            call.service.jobs.check_visible(call.who, identity)
             frames.append(changes.frame("job", call.service.jobs.job(identity)))
         except Refusal as refusal:
             if refusal.problem.status != 404:

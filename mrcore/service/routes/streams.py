@@ -41,18 +41,18 @@ async def start_stream(call: Call, body: NewStream) -> Stream:
 
 
 async def list_streams(call: Call) -> StreamList:
-    """Lists the streams of the service, and those that its user has started on its machine."""
-    return StreamList(await call.service.streams.all(), call.service.settings.streams_max)
+    """Lists the streams of the service, and for an admin also those that were started outside it."""
+    return StreamList(await call.service.streams.all(call.who), call.service.settings.streams_max)
 
 
 async def show_stream(call: Call) -> StreamDetail:
     """Shows a stream."""
-    return await call.service.streams.detail(call.path["id"])
+    return await call.service.streams.detail(call.who, call.path["id"])
 
 
 async def show_stream_log(call: Call, query: LogEnd) -> Response:
     """Sends the end of a stream's log. It is empty if the service did not start the stream."""
-    stream = await call.service.streams.detail(call.path["id"])
+    stream = await call.service.streams.detail(call.who, call.path["id"])
     return Response(await asyncio.to_thread(StreamFolder(stream.id).log_end, query.bytes), media_type=TEXT)
 
 

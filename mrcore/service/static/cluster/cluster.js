@@ -2,7 +2,7 @@
 
 import { html } from "../vendor/htm-preact.js";
 import { useAnswer } from "../shared/answers.js";
-import { Answered, Badge, Card, Empty, Facts, Listing, Notice, Share, Table, When } from "../shared/parts.js";
+import { Answered, Badge, Card, Empty, Facts, Listing, Notice, Share, Table, When, isAdmin } from "../shared/parts.js";
 import { useTitle } from "../shared/route.js";
 import { NONE, count, plural, size } from "../shared/words.js";
 import { Ring } from "./ring.js";
@@ -67,25 +67,25 @@ const DISKS = [
   ["Free", (one) => size(one.free_bytes), "number"], ["Size", (one) => size(one.total_bytes), "number"],
 ];
 
-export function ClusterPage() {
+export function ClusterPage({ me }) {
   useTitle("Cluster");
   const answer = useAnswer("cluster", { everyMs: EVERY_MS });
   const workers = useAnswer(answer.data?.coordinator ? "cluster/workers" : null, { everyMs: EVERY_MS }).data?.workers;
   return html`<div class="row"><h1>Cluster</h1>
       ${answer.data && html`<span class="soft end">as of <${When} at=${answer.data.at} /></span>`}</div>
     <${Answered} answer=${answer}>${(cluster) => html`
-      ${cluster.coordinator ? html`<${Hosts} cluster=${cluster} workers=${workers ?? []} />`
+      ${cluster.coordinator ? html`<${Hosts} cluster=${cluster} workers=${workers ?? []} me=${me} />`
         : html`<${Notice}>Jobs run on the machine of the service. For a cluster, start it
           with <code>mrcore serve --coordinator HOST</code>.<//>`}
       <${Machine} machine=${cluster.machine} />`}<//>`;
 }
 
-function Hosts({ cluster, workers }) {
+function Hosts({ cluster, workers, me }) {
   const { hosts, log } = cluster;
   const sum = (name) => hosts.reduce((all, one) => all + one[name], 0);
   const facts = {
     Hosts: hosts.length, Workers: sum("workers"), "Busy slots": `${count(sum("busy"))} of ${count(sum("slots"))}`,
-    Memory: size(sum("memory_bytes")), Jobs: cluster.jobs.length,
+    Memory: size(sum("memory_bytes")), Jobs: isAdmin(me) && cluster.jobs.length,
     [log ? "Leader" : "Coordinator"]:
       log ? cluster.coordinators.find((one) => one.leads)?.address : cluster.coordinator,
     Term: log?.term, View: log?.view,

@@ -3,7 +3,7 @@
 import { html, useEffect, useState } from "../vendor/htm-preact.js";
 import { useAnswer, useNews, usePages } from "../shared/answers.js";
 import { queryOf } from "../shared/api.js";
-import { Answered, Badge, Choice, Empty, Meter, Pager, Table, When, maySubmit } from "../shared/parts.js";
+import { Answered, Badge, Choice, Empty, Meter, Pager, Table, When, isAdmin, maySubmit } from "../shared/parts.js";
 import { hrefOf, setQuery, useTitle } from "../shared/route.js";
 import { NONE, count, duration, plural, size } from "../shared/words.js";
 import { STATES, isFault, latest, toneOf } from "./states.js";
@@ -54,8 +54,8 @@ export function JobList({ query, me }) {
           next=${!answer.isStale && next} />`
         : queryOf(filter) ? html`<${Empty} title="No matching jobs."><a href="#/jobs">Show all jobs</a><//>`
         : html`<${Empty} title="No jobs yet.">Jobs appear here when they are submitted, from this page or
-          with <code>mrcore submit</code>. So do local jobs with worker processes: those with a large input,
-          or with <code>-j N</code>.<//>`}`}<//></div>`;
+          with <code>mrcore submit</code>. ${isAdmin(me) && html`So do local jobs with worker processes: those with a
+          large input, or with <code>-j N</code>.`}<//>`}`}<//></div>`;
 }
 
 /** Returns the last event of each job. Calls `reread` on a state change, which may change the page's jobs. */

@@ -107,8 +107,10 @@ export function Careful({ label, question, yes, act, disabled, children }) {
       </form></dialog>`}`;
 }
 
+export const isAdmin = (me) => me?.scope === "admin";
+
 /** Whether the user may change an owner's job or stream. The service enforces this; here it only hides buttons. */
-export const mayChange = (me, owner) => me?.scope === "admin" || (me?.scope === "submitter" && me.name === owner);
+export const mayChange = (me, owner) => isAdmin(me) || (me?.scope === "submitter" && me.name === owner);
 
 export const maySubmit = (me) => mayChange(me, me?.name);
 

@@ -2,7 +2,7 @@
 
 import { html } from "../vendor/htm-preact.js";
 import { useAnswer } from "../shared/answers.js";
-import { Answered, Badge, Empty, Table, When } from "../shared/parts.js";
+import { Answered, Badge, Empty, Table, When, isAdmin } from "../shared/parts.js";
 import { hrefOf, useTitle } from "../shared/route.js";
 import { NONE, count, percent, plural, size } from "../shared/words.js";
 
@@ -30,11 +30,11 @@ const COLUMNS = [
     : percent(one.busy)), "number"],
 ];
 
-export function StreamList() {
+export function StreamList({ me }) {
   useTitle("Streams");
   const answer = useAnswer("streams", { everyMs: 1000 });
   return html`<h1>Streams</h1><div class="card"><${Answered} answer=${answer}>${({ streams }) => (streams.length
     ? html`<${Table} label="Streams" columns=${COLUMNS} rows=${streams} keyOf=${(one) => one.id} />`
-    : html`<${Empty} title="No streams yet.">Start one with <code>mrcore stream run</code>, or by
-        the <a href="docs#start_stream">API</a>.<//>`)}<//></div>`;
+    : html`<${Empty} title="No streams yet.">Start one through the <a href="docs#start_stream">API</a>${isAdmin(me)
+        && html`, or with <code>mrcore stream run</code>`}.<//>`)}<//></div>`;
 }
