@@ -75,17 +75,18 @@ def _check_output(job: CorpusJob, end: steps.Write) -> None:
 
 
 def _check_rewrites(job: CorpusJob) -> None:
-    """Raises UsageError if a step changes a text field and a later step needs other text or the original value.
+    """Raises UsageError if a step changes a text field, and a later step cannot work with the changed records.
 
-    A batch holds one decoded text field at a time, so all later steps must read the changed text.
+    A batch holds one decoded text field at a time, and edited records are written from it. So all later steps must read
+    the changed text, except for an end that writes no records.
     """
     rewritten = ""
     for number, step in enumerate(job.steps):
-        field = getattr(step, "field", "")
-        raw_columns = step.columns
-        if isinstance(step, steps.Where):  # a condition gets the changed text, but only as a string
-            raw_columns = tuple([column.name for column in step.reads if column.type not in ("string", "json")])
-        if rewritten and (field not in ("", rewritten) or rewritten in raw_columns):
+        field = "" if isinstance(step, steps.Stats | steps.Tokenize) else getattr(step, "field", "")
+        reads = step.reads if isinstance(step, steps.Where) else ()
+        # A condition gets the changed text, but only as a string.
+        needs_other_type = any(column.name == rewritten and column.type not in ("string", "json") for column in reads)
+        if rewritten and (field not in ("", rewritten) or needs_other_type):
             problem = f"{step.name}() of {field or rewritten!r} cannot follow a step that changes {rewritten!r}"
             if step.rewrites and field != rewritten:  # the other order would fail, too
                 raise UsageError(f"{problem}: call it in a second job, on the output of write_like()")
@@ -93,18 +94,13 @@ def _check_rewrites(job: CorpusJob) -> None:
         if step.rewrites:
             rewritten = field
         if isinstance(step, steps.Rewrite):
-            _check_stale_columns(job, field, job.steps[number + 1 :])
+            _check_stale_columns(field, job.steps[number + 1 :])
 
 
-def _check_stale_columns(job: CorpusJob, rewritten: str, later_steps: tuple[steps.Step, ...]) -> None:
-    """Raises UsageError if the rewritten field, or an object containing it, would later be read from the input."""
-    names = [job.end.by, job.partition_by]
-    for step in later_steps:
-        names += step.columns
-        if isinstance(step, steps.Where):
-            names += [column.name for column in step.reads if column.name != rewritten]
-    for name in names:
-        if name and f"{rewritten}.".startswith(f"{name}."):
+def _check_stale_columns(rewritten: str, later_steps: tuple[steps.Step, ...]) -> None:
+    """Raises UsageError if a later condition would read an object that contains the rewritten field from the input."""
+    for name in [column.name for step in later_steps if isinstance(step, steps.Where) for column in step.reads]:
+        if rewritten.startswith(f"{name}."):
             remedy = "do that in a second job, on the output of write_like()"
             raise UsageError(f"cannot use the column {name!r} after rewrite() has changed {rewritten!r}: {remedy}")
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from mrcore.base.notes import note
 from mrcore.base.tuples import NamedTuple
 from mrcore.corpus.job import TASKS_MAX
-from mrcore.corpus.names import part_name, relative_names
+from mrcore.corpus.names import part_name, relative_names, with_numbered_partitions
 from mrcore.corpus.steps import Mix
 from mrcore.errors import UsageError, shown
 from mrcore.formats.discovery.inputs import Input
@@ -35,7 +35,7 @@ class CorpusFiles(NamedTuple):
     Attributes:
         reads: the scans of its sources.
         splits: the input splits. The ``document`` of each span is the number of an input.
-        names: the names of the inputs in reports.
+        names: the names of the inputs in reports and in the output.
         source_of: the number of each task's source.
         ids: if each file is a document, the ids of each task's files.
         extracted_bytes: if the files have stored batches, the size of their documents before any filter.
@@ -73,6 +73,8 @@ def files_of_stage(job: CorpusJob, reads: Sequence[Documents], splits: Sequence[
         corpus = _group_files_by_task(corpus, job.form)
     elif job.extracted and not job.extracts:  # the previous stage prefixed each name with a number
         corpus = corpus._replace(names=[name.partition("/")[2] for name in corpus.names])
+    elif job.outdated_partition:
+        corpus = corpus._replace(names=with_numbered_partitions(corpus.names, job.outdated_partition))
     return [corpus, *sources[1:]]
 
 

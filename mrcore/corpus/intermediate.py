@@ -49,7 +49,8 @@ class IntermediateOutput:
         if job.extracts and not job.filters:  # the next stage writes and reports under the names of the inputs
             self._names = [f"{number:09d}/{name}" for number, name in enumerate(corpus.names)]
         elif job.shuffle is None:
-            self._names = [names.stored_name(number, source, job.form) for number, source in enumerate(inputs)]
+            outdated = job.outdated_partition
+            self._names = [names.stored_name(number, file, job.form, outdated) for number, file in enumerate(inputs)]
         else:
             self._names = [names.part_name(number, job.form, "") for number in range(self.parts)]
         self.compressions = [""] * max(len(inputs), self.parts)

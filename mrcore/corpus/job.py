@@ -21,7 +21,7 @@ from mrcore.corpus.steps import (
 )
 from mrcore.formats.codecs.compressed import READABLE, kind_of
 from mrcore.formats.codecs.compression import ENDINGS
-from mrcore.formats.row_form import Columnar, RowForm, file_format
+from mrcore.formats.row_form import Columnar, RowForm, TextLines, file_format
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -137,12 +137,27 @@ class CorpusJob(msgspec.Struct, frozen=True):
         return 0 if self.needs_original_texts else len(self.filters)
 
     @property
+    def changed_field(self) -> str:
+        """The field whose texts the steps change, or an empty string. A job changes at most one."""
+        return next((getattr(step, "field", "") for step in self.filters if step.rewrites), "")
+
+    def changes(self, column: str) -> bool:
+        """Returns whether the steps change a column, or a field inside it."""
+        return bool(column) and f"{self.changed_field}.".startswith(f"{column}.")
+
+    @property
+    def outdated_partition(self) -> str:
+        """The column whose Hive partitions in the input's paths may differ from the output's records; else empty."""
+        return "" if self.mark or self.extracted or isinstance(self.form, TextLines) else self.changed_field
+
+    @property
     def repeats_all(self) -> bool:
         """Whether every pass reapplies all filters.
 
-        Marks and the HTML report need more detail than the logged removal reasons.
+        Marks and the HTML report need more detail than the logged removal reasons. So do reports that show a changed
+        column, because the log removes a document before the steps that have changed it.
         """
-        return bool(self.mark) or self.html
+        return bool(self.mark) or self.html or self.changes("id") or self.changes(self.end.by)
 
     def repeats(self, number: int) -> bool:
         """Returns whether later passes reapply a filter, instead of reading the removal reasons that it logged."""

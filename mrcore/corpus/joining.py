@@ -61,7 +61,7 @@ def _join_rows(task: Task, pieces: Iterable[Iterator[bytes | memoryview]], write
         for number, blocks in enumerate(pieces):
             layout = next(blocks)
             if not number:
-                writer = TableWriter(write, msgspec.msgpack.decode(layout, type=Layout), task.job)
+                writer = TableWriter(write, msgspec.msgpack.decode(layout, type=Layout), task.job, task.env.folder)
                 stack.callback(writer.abandon)
             stream = io.BufferedReader(_BlockStream(blocks))
             writer.append(stream)

@@ -9,6 +9,7 @@ from mrcore.base.urls import is_url
 from mrcore.errors import OutputExistsError, shown
 from mrcore.formats.codecs.compressed import READABLE, has_compressed_suffix, kind_of
 from mrcore.formats.codecs.compression import ENDINGS
+from mrcore.formats.discovery.folders import columns_in
 from mrcore.formats.discovery.inputs import OUTPUT_EXTRAS
 from mrcore.formats.discovery.paths import PIPE_COPY
 from mrcore.formats.row_form import TextLines, file_format
@@ -73,9 +74,29 @@ def extracted_name(name: str, compression: str) -> str:
     return f"{stem}.jsonl{ENDINGS.get(compression, '')}"
 
 
-def stored_name(number: int, source: Input, form: RowForm) -> str:
-    """Returns an intermediate file's name, which sorts by number and keeps the input's Hive partitions."""
+def with_numbered_partitions(names: Sequence[str], column: str) -> list[str]:
+    """Returns the names with ``column-00000/`` and so on in place of each Hive partition ``column=value/``.
+
+    Merely omitting the directories would give equal names to the files of different partitions.
+    """
+    numbers: dict[str, int] = {}
+
+    def renamed(folder: str) -> str:
+        if not _is_partition_of(column, folder):
+            return folder
+        return f"{folder.partition('=')[0]}-{numbers.setdefault(folder, len(numbers)):05d}"
+
+    return ["/".join([*map(renamed, name.split("/")[:-1]), name.rpartition("/")[2]]) for name in names]
+
+
+def _is_partition_of(column: str, folder: str) -> bool:
+    return column in columns_in([os.fsencode(folder)])
+
+
+def stored_name(number: int, source: Input, form: RowForm, outdated_column: str) -> str:
+    """Returns an intermediate file's name, which sorts by number and keeps the input's valid Hive partitions."""
     folders = [folder for folder in os.fsdecode(source.path).split("/")[:-1] if "=" in folder]
+    folders = [folder for folder in folders if not _is_partition_of(outdated_column, folder)]
     return "/".join([f"{number:09d}", *folders, part_name(number, form, "")])
 
 

@@ -91,7 +91,7 @@ def _write_lines(writer: LineWriter, records: Iterable[tuple[bytes, bytes]]) -> 
 def _write_table(task: Task, write: Callable[[bytes], None], records: Iterable[tuple[bytes, bytes]]) -> int:
     from mrcore.corpus.tables import Layout, TableWriter
 
-    writer = TableWriter(write, msgspec.msgpack.decode(task.arguments.layout, type=Layout), task.job)
+    writer = TableWriter(write, msgspec.msgpack.decode(task.arguments.layout, type=Layout), task.job, task.env.folder)
     try:
         count = writer.add_shuffled(records)
         writer.close()

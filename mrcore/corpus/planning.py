@@ -122,6 +122,8 @@ class _SubplanBuilder:
             # A shuffle mixes files from all directories, so Hive partition values must be stored in the rows.
             files = list(map(self._materialize, sources if _is_mix(chain) else last.inputs))
             chain = chain[-1:]
+        elif _changes_partition_column(chain, sources[0]):
+            files = [self._materialize(sources[0]), *map(self.files_of, sources[1:])]
         else:
             files = list(map(self.files_of, sources))
         stage = self.stage(end, chain, files)
@@ -234,6 +236,14 @@ def _ends_chain(node: nodes.Node) -> bool:
 
 def _is_mix(chain: Sequence[Link]) -> bool:
     return bool(chain) and isinstance(chain[0].input, nodes.Mixture)
+
+
+def _changes_partition_column(chain: Sequence[Link], corpus: nodes.Node) -> bool:
+    """Whether a step changes a Hive partition column, whose new values only the rows can hold."""
+    corpus_steps = [node.step for node in chain if isinstance(node, nodes.Curate)]
+    changed_fields = {getattr(step, "field", "") for step in corpus_steps if step.rewrites}
+    columns = corpus.columns if isinstance(corpus, nodes.Table) else ()
+    return any(column.in_path and column.name in changed_fields for column in columns)
 
 
 def _extraction_of(chain: Sequence[Link]) -> steps.Extract | None:

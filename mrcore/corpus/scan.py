@@ -182,6 +182,8 @@ class Scan:
         self._texts, self._values = [
             [*map(self.names.index, filter(None, field_names))] for field_names in (texts, ["id", *values])
         ]
+        changed_columns = filter(self._job.changes, dict.fromkeys(["id", *values]))
+        self._changed_columns = [] if self.is_reference else list(changed_columns)
         # An integer is accepted as a text only by exact dedup of whole values, and only if the user named its column.
         steps = [self._step] if self.is_reference else self._job.steps
         exact_dedups = [step for step in steps if isinstance(step, Dedup) and not (step.near or step.rewrites)]
@@ -365,8 +367,12 @@ class Scan:
             self.attributor.begin_batch()
 
     def apply_filter(self, number: int, apply: Callable[[], None]) -> None:
-        """Calls the function of filter ``number``, and records what it has done for the HTML report."""
+        """Calls the function of filter ``number``, and records what it has done in the columns and for the report."""
         apply()
+        if self._changed_columns and number in range(len(self._job.filters)) and self._job.filters[number].rewrites:
+            from mrcore.corpus.changed_columns import update_columns
+
+            update_columns(self, self._job.filters[number], self._changed_columns)
         if self.attributor is not None:
             self.attributor.after_step(number)
 
@@ -585,6 +591,9 @@ class Scan:
 
         A batch of reference documents is yielded once for each combination of its fields.
         """
+        # A verdict names the kept copy. It gives only the file and the row if a later step may still change the ID.
+        later_filters = self._job.filters[self.task.arguments.step :]
+        omits_ids = "id" in self._changed_columns and any(later.rewrites for later in later_filters)
         for _ in self.batches():
             ranks = self.column(step.ranked_by) if step.ranked_by and not self.is_reference else []
             for index, raw_value in enumerate(ranks):
@@ -596,6 +605,8 @@ class Scan:
                             index, ("a value without an order", f"{error}: keep by another column"), step.ranked_by
                         )
             groups = list(map(canonical, self.column(step.within))) if step.within else None
+            if omits_ids:
+                self.batch.columns[self.names.index("id")] = [b""] * self.batch.count
             for _ in self._selections() if self.is_joined else [None]:
                 yield ranks or None, groups
 
@@ -677,6 +688,7 @@ class Scan:
     def account(self, totals: Totals, groups: list[bytes] | None, places: Places | None = None) -> tuple[bytes, int]:
         """Calls ``Documents.account``, and also counts the text that remains if a step may have changed it."""
         if self._changes_texts:
+            self.decode(getattr(self._job.end, "field", ""))  # token shards may hold another field than the changed one
             self.batch.count_texts(totals, groups)
         return self.batch.account(totals, groups, places)
 
@@ -712,7 +724,7 @@ def _writing(task: Task, number: int, output: int, layout: Any, counts: list[int
 
             if task.piece is not None:
                 task.piece.write_frame(Kind.LAYOUT, msgspec.msgpack.encode(layout))
-            writer = TableWriter(write, layout, task.job, is_piece=is_piece)
+            writer = TableWriter(write, layout, task.job, task.env.folder, is_piece=is_piece)
         try:
             yield writer
             writer.close()
@@ -724,7 +736,8 @@ def join_table(task: Task) -> None:
     """Runs a task that joins the pieces written by several tasks into one intermediate table."""
     from mrcore.corpus.tables import Layout, TableWriter
 
-    writer = TableWriter(task.output.write, msgspec.msgpack.decode(task.arguments.layout, type=Layout), task.job)
+    layout = msgspec.msgpack.decode(task.arguments.layout, type=Layout)
+    writer = TableWriter(task.output.write, layout, task.job, task.env.folder)
     try:
         for name in task.reads["pieces"][0]:
             with open(task.env.file(name), "rb") as piece:

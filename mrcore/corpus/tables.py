@@ -11,6 +11,7 @@ from typing import Any, BinaryIO
 import msgspec
 
 from mrcore.base.tuples import NamedTuple
+from mrcore.corpus.dictionaries import DictionaryUnifier, dictionary_paths, without_unused_entries
 from mrcore.corpus.fields import parts_of
 from mrcore.corpus.lines import NO_TEXT, missing_field_hint
 from mrcore.corpus.steps import Block, Classify, Decontaminate, Dedup, Quality, Score
@@ -311,6 +312,17 @@ def _replace_nested_field(array: Any, path: Sequence[str], values: Any) -> Any:
     return arrow.StructArray.from_arrays(children, fields=fields, mask=array.is_null() if array.null_count else None)
 
 
+def _without_enum_values(field: Any, changed_field: str) -> Any:
+    """Returns a schema's field without the list of an enum's values, which Polars stores, for the changed field."""
+    if field.name == changed_field:
+        metadata = {key: value for key, value in (field.metadata or {}).items() if not key.startswith(b"_PL_ENUM")}
+        return field if metadata == (field.metadata or {}) else field.with_metadata(metadata)
+    if not (arrow.types.is_struct(field.type) and changed_field.startswith(f"{field.name}.")):
+        return field
+    inner_field = changed_field[len(field.name) + 1 :]
+    return field.with_type(arrow.struct([_without_enum_values(member, inner_field) for member in field.type]))
+
+
 def _added_fields(job: CorpusJob) -> list[Any]:
     """Returns the columns that models add. Numbers are floats, also in lists. Other nested values are JSON text."""
     types = {"float": arrow.float64(), "bool": arrow.bool_(), "floats": arrow.list_(arrow.float64())}
@@ -392,12 +404,24 @@ class TableWriter:
 
     With ``is_piece``, it writes one task's share of the file as an Arrow stream, for a later :meth:`append`. An output
     row group never spans two input row groups, so the bytes do not depend on task boundaries.
+
+    Args:
+        folder: the directory for a temporary file, which an Arrow file with dictionaries needs.
     """
 
     def __init__(
-        self, write: Callable[[Any], object], layout: Layout, job: CorpusJob, *, is_piece: bool = False
+        self,
+        write: Callable[[Any], object],
+        layout: Layout,
+        job: CorpusJob,
+        folder: bytes | None = None,
+        *,
+        is_piece: bool = False,
     ) -> None:
         self._schema = layout.schema
+        if not job.mark and job.changed_field:
+            fields = [_without_enum_values(field, job.changed_field) for field in self._schema]
+            self._schema = arrow.schema(fields, self._schema.metadata)
         for field in _added_fields(job):
             self._schema = self._schema.append(field)
         if job.mark:
@@ -417,6 +441,10 @@ class TableWriter:
             self._file = (arrow.ipc.new_file if kind == "file" else arrow.ipc.new_stream)(file, schema)
         else:
             self._file = parquet_writer(file, schema, {"compression": kind, "write_page_checksum": True})
+        self._dictionaries = [] if job.mark else dictionary_paths(self._schema, job.changed_field)
+        self._unifier = None
+        if kind == "file" and self._dictionaries:
+            self._unifier = DictionaryUnifier(_plain(self._schema, is_coded=True), self._dictionaries, folder)
         self._pending_batches: list[Any] = []
         self._bytes = 0
         self._frame = 0
@@ -460,10 +488,20 @@ class TableWriter:
         batches = self._pending_batches
         self._pending_batches = []
         self._bytes = 0
-        if batches:
-            self._write(_cast(arrow.concat_batches(batches), self._schema))
+        if not batches:
+            return
+        rows = arrow.concat_batches(batches)
+        if self._dictionaries:
+            rows = without_unused_entries(_cast(rows, _plain(self._schema, is_coded=True)), self._dictionaries)
+        self._write(_cast(rows, self._schema))
 
     def _write(self, rows: Any) -> None:
+        if self._unifier is None:
+            self._write_to_file(rows)
+        else:
+            self._unifier.add(_cast(rows, _plain(self._schema, is_coded=True)))
+
+    def _write_to_file(self, rows: Any) -> None:
         try:
             self._file.write_batch(
                 rows if self._partition_column_index < 0 else rows.remove_column(self._partition_column_index)
@@ -481,11 +519,17 @@ class TableWriter:
     def close(self) -> None:
         """Writes the buffered rows and the footer."""
         self._flush()
+        if self._unifier is not None:
+            with contextlib.closing(self._unifier):
+                for rows in self._unifier.batches():
+                    self._write_to_file(_cast(rows, self._schema))
         self._file.close()
 
     def abandon(self) -> None:
         """Closes the writer after an error, discarding its output so that pyarrow cannot write a footer later."""
         # len() serves as a write function that discards the data.
         self._output.to = len
+        if self._unifier is not None:
+            self._unifier.close()
         with contextlib.suppress(Exception):
             self._file.close()

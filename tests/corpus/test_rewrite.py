@@ -144,9 +144,10 @@ def test_rewrite_accepts_columns_arguments_and_nested_fields(shell):
     assert [row["page"]["body"] for row in tagged.collect(INLINE)] == ["a[1]\ufffd", "bNone\ufffd"]
     with pytest.raises(mr.InputError, match="no document has the column 'tag'"):
         docs.rewrite("{}{}".format, field="page.body", columns="tag").collect(INLINE)
-    for options in {"partition_by": "page.body"}, {"by": "page"}, {"mark": "verdict"}:
-        with pytest.raises(mr.UsageError, match=r"has changed 'page\.body'|keep their old texts"):
-            tagged.write_like("out", executor=INLINE, **options)
+    with pytest.raises(mr.UsageError, match="keep their old texts"):
+        tagged.write_like("out", executor=INLINE, mark="verdict")
+    with pytest.raises(mr.UsageError, match=r"cannot use the column 'page' after rewrite\(\) has changed 'page\.body'"):
+        tagged.where(mr.col("page").is_not_null()).write_like("out", executor=INLINE)
 
 
 @pytest.mark.parametrize(

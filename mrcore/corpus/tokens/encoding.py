@@ -2,8 +2,8 @@
 
 It sends each document to the shuffle, keyed by its shuffle key or, for unshuffled output, its position.
 
-A mix can select its documents only after this pass, and the HTML report needs their token counts. In both cases the
-pass sends a record to the task with the same number in later passes::
+A mix can select its documents only after this pass, and the HTML report needs their token counts, as does any
+later pass that reapplies all filters. This pass then sends a record to the task with the same number in later passes::
 
     counted := tokens:u32 ids                                         the ids only if a mix is to reuse them
 """
@@ -90,7 +90,7 @@ def tokenize(scan: Scan) -> None:
     totals: Totals = {}
     for _ in scan.batches():
         encoded = encoder.encode_batch(job.end.field)
-        if job.html:
+        if job.repeats_all:
             send_counts(scan, encoded, encoder.width, with_ids=False)
         scatter_ids(scan, encoded, epoch=0)
         scan.account(totals, None)

@@ -60,11 +60,15 @@ def values_at(array: Any, path: ValuePath) -> Any:
     return array
 
 
-def transform_batch_leaves(batch: Any, changes: Changes) -> Any:
-    """Returns the batch with each function in ``changes`` applied to its leaf array, whose length it must keep."""
+def transform_batch_leaves(batch: Any, changes: Changes, *, with_dictionaries: bool = False) -> Any:
+    """Returns the batch with each function in ``changes`` applied to its leaf array, whose length it must keep.
+
+    Args:
+        with_dictionaries: pass a dictionary-encoded leaf as it is, instead of only the entries of its dictionary.
+    """
     arrow = import_pyarrow()
     arrays = [
-        _transform_array_leaves(array, (name,), changes)
+        _transform_array_leaves(array, (name,), changes, with_dictionaries)
         for name, array in zip(batch.schema.names, batch.columns, strict=True)
     ]
     fields = [field.with_type(array.type) for field, array in zip(batch.schema, arrays, strict=True)]
@@ -81,20 +85,20 @@ def transform_schema_leaves(schema: Any, changes: Changes) -> Any:
     return arrow.schema(fields, schema.metadata)
 
 
-def _transform_array_leaves(array: Any, path: Path, changes: Changes) -> Any:
+def _transform_array_leaves(array: Any, path: Path, changes: Changes, with_dictionaries: bool = False) -> Any:
     """Rebuilds the array at ``path`` with the functions in ``changes`` applied to the leaves inside it."""
     arrow = import_pyarrow()
     kind = array.type
     if not any(leaf[: len(path)] == path for leaf in changes):
         return array
-    if arrow.types.is_dictionary(kind):
+    if arrow.types.is_dictionary(kind) and not with_dictionaries:
         values = _transform_array_leaves(array.dictionary, path, changes)
         return arrow.DictionaryArray.from_arrays(array.indices, values, ordered=kind.ordered)
     if path in changes:
         return changes[path](array)
     if arrow.types.is_struct(kind):
         children = [
-            _transform_array_leaves(array.field(index), (*path, field.name), changes)
+            _transform_array_leaves(array.field(index), (*path, field.name), changes, with_dictionaries)
             for index, field in enumerate(kind)
         ]
         fields = [field.with_type(child.type) for field, child in zip(kind, children, strict=True)]
@@ -102,7 +106,7 @@ def _transform_array_leaves(array: Any, path: Path, changes: Changes) -> Any:
         return arrow.StructArray.from_arrays(children, fields=fields, mask=nulls)
     if not hasattr(array, "values") or kind.num_fields != 1:  # unions and extension types stay as they are
         return array
-    values = _transform_array_leaves(array.values, (*path, kind.field(0).name), changes)
+    values = _transform_array_leaves(array.values, (*path, kind.field(0).name), changes, with_dictionaries)
     if values.type != kind.field(0).type:
         kind = _with_values(kind, kind.field(0).with_type(values.type))
     own_buffers = array.buffers()[: kind.num_buffers]

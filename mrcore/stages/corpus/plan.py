@@ -195,6 +195,8 @@ class CorpusStage(StageKind, frozen=True):
         work = [repr(job), *models.values()] if models else [graph.stages[index].work_repr(job)]
         if self._is_quick_dedup:
             work.append("small groups")  # mrcore 0.12.0 and earlier gave more files to each task
+        if any(map(job.changes, ("id", job.end.by, job.partition_by))):
+            work.append("changed columns")  # mrcore 0.13.0 and earlier used the input's values
         return StageIdentity(has_rows=True, choices=[], work=work, passes=passes)
 
     def _common_to_passes(self) -> str:
@@ -210,7 +212,9 @@ class CorpusStage(StageKind, frozen=True):
         fields = sorted({getattr(step, "field", "text") for step in job.steps})
         # Filters that run inside the extraction store only what the end needs, and count tokens for its HTML report.
         stored = job.extracted and (job.needs_original_texts, job.html and (job.tokenizer, job.page_field))
-        return repr((job.form, job.extracts, job.extraction, splitting, sources, fields, job.mark, job.html, stored))
+        common = (job.form, job.extracts, job.extraction, splitting, sources, fields, job.mark, job.html, stored)
+        # A pass also logs less if the reports show a changed column; see CorpusJob.repeats_all.
+        return repr((*common, "changed columns") if job.changes("id") or job.changes(job.end.by) else common)
 
     def manifest(self, graph: StageGraph) -> dict[str, object]:
         """Returns the manifest of the corpus steps, which describe the job even if other stages produce their input."""

@@ -276,7 +276,7 @@ class Writing:
             "tokenize", target, reads=self._tokenizer, partitions=passes.partitions, tasks=passes.tasks
         )
         write_shards(passes, self, step, results)
-        if step.html:
+        if passes.job.repeats_all:
             passes.counts = results
         summaries = list(map(summary_of, results))
         has_reasons = any(rule not in (b"", REMAINING) for summary in summaries for _, rule, *_ in summary.totals)
@@ -294,7 +294,7 @@ class Writing:
         by = [passes.job.end.by]
         is_written = bool(passes.job.shuffle or passes.job.partition_by or isinstance(passes.job.end, Tokenize))
         reads = self._tokenizer if passes.job.html else []
-        if not passes.job.html:  # only the HTML report still needs the token counts; the log already has the removals
+        if not passes.job.repeats_all:  # the log already has the removals, so the token counts are not needed
             passes.counts = ()
         report_fields = list(map(self._report_arguments, range(passes.tasks)))
 
