@@ -23,8 +23,6 @@ if TYPE_CHECKING:
     from mrcore.runtime.skipped import Skipped
     from mrcore.storage.intermediate.workdir import WorkDir
 
-CREATE_ONLY_BYTES_MAX = 8 << 20  # the size limit of a create-only request, which holds the whole object in memory
-
 
 class ObjectSink(FileSink):
     """A sink for a single object, which appears atomically. An object that it replaces cannot be restored."""
@@ -82,7 +80,7 @@ class ObjectSink(FileSink):
             True if it is safe to write, or False if only a conditional write can determine that. Without ListBucket,
             AWS answers 403 for an absent key.
         """
-        is_ambiguous = not self._may_list and hasattr(access.store_of(self._url), "put_new_file")
+        is_ambiguous = not self._may_list and access.store_of(self._url)._denies_absent_keys
         try:
             exists = not self._overwrite and access.head(self._url, writes=True) is not None
         except MrcoreError as error:
@@ -104,18 +102,14 @@ class ObjectSink(FileSink):
     def commit(
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
     ) -> tuple[bytes, ...]:
-        """Uploads the file. Without ``overwrite``, a small object is written with an atomic create-only request."""
+        """Uploads the file. Without ``overwrite``, the store itself refuses it if the object exists by then."""
         guard_url(self.path, claims=True)  # claimed only now, because the job has left nothing in the store so far
+        is_checked = self._check_absent()  # this saves a futile upload, and some stores ignore conditions
         with open(self._temporary, "rb") as file:
-            if not self._overwrite and os.fstat(file.fileno()).st_size <= CREATE_ONLY_BYTES_MAX:
-                is_written = access.put_new(self._url, file.read())
-            elif self._check_absent():
+            if self._overwrite or (is_checked and not access.sends_conditions(self._url)):
                 access.put(self._url, file)
-                is_written = True
-            else:
-                is_written = access.put_new_file(self._url, file)
-        if not is_written:
-            raise self._output_exists_error()
+            elif not access.put_new_file(self._url, file):
+                raise self._output_exists_error()
         if not self._is_checked:
             self._note_if_unreadable()
         self.abandon()

@@ -31,7 +31,7 @@ from mrcore.errors import (
     with_code,
 )
 from mrcore.storage.inputs.attachments import STORES_VARIABLE
-from mrcore.storage.stores.base import UNVERSIONED, Store, is_secret_option
+from mrcore.storage.stores.base import PART_BYTES, UNVERSIONED, Store, is_secret_option
 from mrcore.storage.stores.request_threads import Request, call
 from mrcore.storage.stores.retries import before_each_retry
 from mrcore.storage.stores.service_errors import ExpiredCredentialsError
@@ -393,20 +393,44 @@ def put_new(url: str, data: bytes, *, is_fence: bool = False) -> bool:
             return True
     elif _call_store(url, lambda store, key: store.put_new(key, data), writes=True):
         return True
+    return _has_content(url, io.BytesIO(data))
+
+
+def put_new_file(url: str, file: BinaryIO) -> bool:
+    """Creates an object of any size unless it exists, and returns whether this call created it.
+
+    Two jobs may write the same bytes, so an existing object is compared with the file only after a retry, which may
+    have conflicted with its own first attempt.
+    """
+
+    def work(store: Store, key: str) -> bool:
+        file.seek(0)
+        return store.put_new_file(key, file)
+
+    began_s = time.monotonic()
+    return _call_store(url, work, writes=True, is_known=True) or (
+        has_retried_since(url, began_s) and _has_content(url, file)
+    )
+
+
+def _has_content(url: str, file: BinaryIO) -> bool:
+    """Whether an object has the same bytes as a file. False if it cannot be read."""
+    size = file.seek(0, io.SEEK_END)
+    file.seek(0)
     try:
         with suppress_denial():
             existing = head(url, writes=True)
-            return existing is not None and existing.size == len(data) and read_small(existing, len(data)) == data
+            if existing is None or existing.size != size:
+                return False
+            return all(
+                bytes(read_range(existing, start, min(start + PART_BYTES, size))) == file.read(PART_BYTES)
+                for start in range(0, size, PART_BYTES)
+            )
         return False
     except StoreUnavailableError:
         raise
     except InputError:  # its owner has replaced it meanwhile
         return False
-
-
-def put_new_file(url: str, file: BinaryIO) -> bool:
-    """Creates an object of any size unless it exists, and returns whether it did. Only S3 has this method."""
-    return bool(_call_store(url, lambda store, key: store.put_new_file(key, file), writes=True))  # type: ignore[attr-defined]
 
 
 def move(url: str, to: str, *, guard: Callable[[], None] | None = None) -> None:

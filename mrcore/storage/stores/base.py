@@ -93,6 +93,11 @@ def part_bytes_for(size: int) -> int | None:
     return None if size <= 2 * PART_BYTES else max(PART_BYTES, -(-size // PARTS_MAX))
 
 
+def hidden_key_beside(key: str, purpose: str) -> str:
+    """Returns a new key for a temporary object in the directory of ``key``. Readers skip such names."""
+    return f"{key[: key.rfind('/') + 1]}.{purpose}.{os.urandom(8).hex()}.mrcore"
+
+
 class Store:
     r"""The base class of stores: a bucket, a container or a file system, whose objects have keys.
 
@@ -134,6 +139,7 @@ class Store:
     copy_bytes_max: int | None = None
     can_list = True
     credentials = ""
+    _denies_absent_keys = False  # whether head() of an absent key is denied without the permission to list
     _retries: RetryPolicy | None = None  # the retry policy of a built-in store
     _files_for_workers: Mapping[str, str] = MappingProxyType({})  # paths by name, which are sent as data files
     _range_copier: RangeCopier | None = None  # for objects that are too large for copy()
@@ -183,9 +189,24 @@ class Store:
         """Optional: reads ``len(buffer)`` bytes like :meth:`read`, but may fill and return ``buffer``."""
         return self.read(key, version, start, start + len(buffer))
 
+    def put_new_file(self, key: str, file: BinaryIO) -> bool:
+        """Optional: creates an object like :meth:`put_new`, from a seekable file of any size, using bounded memory.
+
+        By default, a file of more than 10 MiB takes a :meth:`head` and a :meth:`put`, so it replaces an object that
+        appears between the two. Override the method if the store can prevent that.
+        """
+        is_small = part_bytes_for(file.seek(0, io.SEEK_END)) is None
+        file.seek(0)
+        if is_small:
+            return self.put_new(key, file.read())
+        if self.head(key) is not None:
+            return False
+        self.put(key, file)
+        return True
+
     def check_put(self, key: str) -> None:
         """Optional: raises the permission error that :meth:`put` would raise, without changing the object."""
-        probe = f"{key[: key.rfind('/') + 1]}.probe.{os.urandom(8).hex()}.mrcore"  # readers skip hidden names
+        probe = hidden_key_beside(key, "probe")
         self.put(probe, io.BytesIO())
         with contextlib.suppress(PermissionError):  # writing the result needs no permission to delete
             self.delete([probe])

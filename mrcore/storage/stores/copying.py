@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import os
-
 from mrcore.base.config import show_size
 from mrcore.base.urls import split_url, without_secrets
 from mrcore.errors import OutputExistsError, StoreUnavailableError, shown
 from mrcore.storage.stores import access
-from mrcore.storage.stores.base import Store
+from mrcore.storage.stores.base import Store, hidden_key_beside
 from mrcore.storage.stores.service_errors import RefusalError
 
 TYPE_CHECKING = False
@@ -101,7 +99,7 @@ def large_part_warning(source: StoredObject, folder: str) -> str:
 
 def _probe(folder: str, copy_to: Callable[[str], str]) -> str:
     """Calls ``copy_to`` with a temporary URL and deletes the copy. Returns its failure reason, empty on success."""
-    probe = f"{folder}.probe.{os.urandom(8).hex()}.mrcore"  # readers skip hidden names, and jobs remove these
+    probe = hidden_key_beside(folder, "probe")  # jobs remove such leftovers
     if not (refusal := copy_to(probe)):
         with access.suppress_denial():  # a new output needs no permission to delete
             access.delete([probe])

@@ -239,9 +239,13 @@ class Hdfs(Store):
 
     def put_new(self, key: str, data: bytes) -> bool:
         """Atomically creates a file unless it exists, and returns whether it did."""
+        return self.put_new_file(key, io.BytesIO(data))
+
+    def put_new_file(self, key: str, file: BinaryIO) -> bool:
+        """Atomically creates a file with the bytes of ``file`` unless it exists, and returns whether it did."""
         with contextlib.suppress(FileExistsError):
             if self.head(key) is None:  # writing takes half a second
-                self._write(key, io.BytesIO(data), overwrite=False)
+                self._write(key, file, overwrite=False)
                 return True
         return False
 

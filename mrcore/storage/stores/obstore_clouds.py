@@ -62,6 +62,8 @@ class ObstoreS3(ObstoreStore):
         # In virtual-hosted mode, obstore uses the endpoint as the bucket's URL, whichever style that URL has.
         self.config = self.options | {"virtual_hosted_style_request": True, "region": address.region}
         self.config |= {"endpoint": address.url, "aws_endpoint_url_s3": address.url}
+        if not any(name.lower().endswith("copy_if_not_exists") for name in self.config):
+            self.config["copy_if_not_exists"] = "multipart"  # otherwise obstore has no conditional copy on S3
         self.connect(settings, address.endpoint)
 
     def _forget_credentials(self) -> None:

@@ -17,6 +17,7 @@ from typing import Any
 import obstore
 from obstore import exceptions
 
+from mrcore.base.notes import note
 from mrcore.errors import InputError, UsageError, did_you_mean, shown
 from mrcore.storage.stores import client_options, retries
 from mrcore.storage.stores.base import (
@@ -25,6 +26,7 @@ from mrcore.storage.stores.base import (
     ObjectInfo,
     Store,
     StoreSettings,
+    hidden_key_beside,
     is_secret_option,
     part_bytes_for,
 )
@@ -35,6 +37,7 @@ from mrcore.storage.stores.s3_uploads import PARTS_IN_FLIGHT
 from mrcore.storage.stores.service_errors import (
     WRONG_REGION,
     NoRangesError,
+    RefusalError,
     error_code,
     error_details,
     error_for,
@@ -135,9 +138,13 @@ class ObstoreStore(Store):
     @functools.cached_property
     def _for_assembling(self) -> Any:
         """The client for copies and multipart uploads, with internal retries and a longer default read timeout."""
+        return self._new_patient_client(INNER_RETRIES)
+
+    def _new_patient_client(self, inner_retries: int) -> Any:
+        """Returns a new obstore client that waits for the server to assemble or copy a large object."""
         if self._has_own_read_timeout:
-            return self._new_client(inner_retries=INNER_RETRIES)
-        return self._new_client(inner_retries=INNER_RETRIES, read_timeout=client_options.ASSEMBLY_TIMEOUT_S)
+            return self._new_client(inner_retries=inner_retries)
+        return self._new_client(inner_retries=inner_retries, read_timeout=client_options.ASSEMBLY_TIMEOUT_S)
 
     # ---- reading --------------------------------------------------------------------------------
 
@@ -253,6 +260,51 @@ class ObstoreStore(Store):
         except FileExistsError:
             return False
         return True
+
+    def put_new_file(self, key: str, file: BinaryIO) -> bool:
+        """Creates an object from a file unless it exists, and returns whether it did.
+
+        obstore cannot make a multipart upload conditional, but it can do so with a copy. A large file is therefore
+        uploaded under a hidden name, and copied from there. If the store cannot copy it, only a HEAD protects the key.
+        """
+        size = file.seek(0, io.SEEK_END)
+        if part_bytes_for(size) is None or size > (self.copy_bytes_max or size):
+            return super().put_new_file(key, file)
+        staged = hidden_key_beside(key, "upload")
+        with cleaning_up():
+            try:
+                self.put(staged, file)
+                with contextlib.suppress(RefusalError):  # as for an object that is archived at once
+                    return self._copy_new(staged, key, size)
+            finally:
+                self._delete_staged(staged)
+        return super().put_new_file(key, file)
+
+    def _copy_new(self, key: str, to: str, size: int) -> bool:
+        """Copies an object of ``size`` bytes unless ``to`` exists, and returns whether it did."""
+        client = self._new_patient_client(inner_retries=0)  # the caller must learn of each retry
+
+        def copy() -> None:
+            with self._errors():
+                obstore.copy(client, key, to, overwrite=False)
+
+        def check_complete() -> None:
+            if (self.head(to) or ObjectInfo(to)).size != size:
+                raise retries.TransientError("the store has not completed a copy", "raise the option retry_timeout")
+
+        try:
+            self._retries.run(copy)
+        except FileExistsError:
+            return False
+        self._retries.run(check_complete)  # Azure may copy in the background, and shows an empty object meanwhile
+        return True
+
+    def _delete_staged(self, key: str) -> None:
+        """Deletes a temporary object, or says that it stays. It raises nothing, so an earlier error is reported."""
+        try:
+            retries.run_cleanup(lambda: self.delete([key]))
+        except OSError as error:
+            note(f"the temporary object {shown(f'{self.root}/{key}')} could not be deleted: {error}")
 
     def copy(self, key: str, to: str) -> None:
         """Copies an object within the store."""

@@ -122,13 +122,14 @@ def cleaning_up() -> Iterator[None]:
     request to end.
     """
     request = _running.get()
-    if request is not None:
-        request.needs_cleanup = True
+    if request is None or request.needs_cleanup:  # an enclosing block has marked it
+        yield
+        return
+    request.needs_cleanup = True
     try:
         yield
     finally:
-        if request is not None:
-            request.needs_cleanup = False
+        request.needs_cleanup = False
 
 
 def call(work: Callable[[], T]) -> T:

@@ -141,6 +141,12 @@ class RetryPolicy:
         return max(failure.retry_after_s, min(backoff_s, timeout_s - elapsed_s))
 
 
+def run_cleanup(request: Callable[[], object]) -> None:
+    """Runs a request that undoes the work of a failed or cancelled one. It is retried only briefly."""
+    # Use a new context, because a cancelled request in the current one would prevent retries.
+    contextvars.Context().run(RetryPolicy({"max_retries": 3, "retry_timeout": 2}).run, request)
+
+
 def _outage_error(failure: TransientError, retries: int) -> OutageError:
     problem = f"{failure.what}, even after retries" if retries else failure.what
     if failure.retry_after_s:

@@ -71,6 +71,7 @@ class S3(Store):
     """An S3 bucket. Create it with :func:`open_bucket`, which splits up the options."""
 
     copy_bytes_max = COPY_BYTES_MAX
+    _denies_absent_keys = True
     _retries: RetryPolicy
 
     def __init__(

@@ -14,7 +14,7 @@ from xml.etree import ElementTree
 from mrcore.base.notes import note
 from mrcore.errors import shown
 from mrcore.storage.stores.request_threads import cleaning_up, is_cancelled, start_thread
-from mrcore.storage.stores.retries import OutageError, RetryPolicy, TransientError
+from mrcore.storage.stores.retries import OutageError, RetryPolicy, TransientError, run_cleanup
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 PARTS_IN_FLIGHT = 3
-ABORT_RETRIES = 3
 _CANCEL_POLL_S = 0.05  # the interval between checks for cancellation
 
 
@@ -147,11 +146,6 @@ class MultipartUpload:
         )
         try:
             self._retries.run(request)
-        except FileExistsError:  # an earlier try may have created it, and its response was lost
-            with contextlib.suppress(PermissionError):
-                if self._retries.run(current_version) == self._expected_version():
-                    return
-            raise
         except FileNotFoundError:  # also happens if an earlier try succeeded and its response was lost
             if self._retries.run(current_version) != self._expected_version():
                 raise TransientError("404 NoSuchUpload", "check that nothing aborts uploads in the bucket") from None
@@ -173,8 +167,7 @@ class MultipartUpload:
         if not self._id:
             return
         try:
-            # Use a new context, because a cancelled request in the current one would prevent retries.
-            contextvars.Context().run(RetryPolicy({"max_retries": ABORT_RETRIES, "retry_timeout": 2}).run, abort)
+            run_cleanup(abort)
         except PermissionError:
             note(
                 f"an unfinished multipart upload of {shown(self._key)} could not be aborted, and stays in the "
