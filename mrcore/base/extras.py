@@ -16,6 +16,8 @@ import os
 import re
 import sys
 
+from mrcore.base.shell import quote, quote_command
+
 _EXTRA_REQUIREMENT = r"""(?P<requirement>.+?) *(?:;| and) *extra *== *["'](?P<extra>[\w.-]+)["']"""
 """Matches a ``Requires-Dist`` line of an extra. The requirement keeps its other markers, for pip to evaluate."""
 _ACTIVE_PIP = "pip install"
@@ -41,21 +43,18 @@ def install_advice(extra: str) -> str:
 
 def install_command(*arguments: str) -> str:
     """Returns the shell command that runs ``pip install`` with these arguments, in the environment of this process."""
-    import shlex
-
-    return f"{_installer()} {shlex.join(arguments)}"
+    return f"{_installer()} {quote_command(arguments)}"
 
 
 def _installer() -> str:
     """Returns the equivalent of ``pip install`` for the environment of this process."""
-    import shlex
     import shutil
 
-    python = shlex.quote(sys.executable)
+    python = quote(sys.executable)
     with_uv = f"uv pip install --python {python}"
     if os.path.isfile(os.path.join(sys.prefix, "pipx_metadata.json")):
         # 'pipx inject' ignores the markers of requirements, and so would install packages for other Pythons.
-        return f"pipx runpip {shlex.quote(os.path.basename(sys.prefix))} install"
+        return f"pipx runpip {quote(os.path.basename(sys.prefix))} install"
     if os.path.isfile(os.path.join(sys.prefix, "uv-receipt.toml")):
         return with_uv  # 'uv tool install --with' would need mrcore's source again
     pip_on_path = shutil.which("pip")

@@ -18,7 +18,12 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 _UNQUOTED = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_@%+=:,./-")
+_SPECIAL_IN_DOUBLE_QUOTES = frozenset('"$`\\!')
 _NAMED_ESCAPES = {"\t": r"\t", "\n": r"\n", "\r": r"\r", "\\": r"\\"}
+_PIECE_PATTERN = r"""\$'(?:[^'\\]|\\[tnr\\0-3])*'|"[^"]*"|'[^']*'"""
+
+QUOTED_PATTERN = f"(?:{_PIECE_PATTERN})+"
+"""A regular expression for a word in quotes, for code that rewrites messages."""
 
 
 def quote(value: str | bytes) -> str:
@@ -26,9 +31,7 @@ def quote(value: str | bytes) -> str:
     text = os.fsdecode(value)
     if text and _UNQUOTED.issuperset(text) and not text.startswith("="):  # zsh expands =NAME to a program's path
         return text
-    if text.isprintable():
-        return "'" + text.replace("'", "'\"'\"'") + "'"
-    return f"$'{''.join(map(_escape, text))}'"
+    return _in_quotes(text)
 
 
 def quote_command(words: Iterable[str | bytes]) -> str:
@@ -38,13 +41,39 @@ def quote_command(words: Iterable[str | bytes]) -> str:
 
 def quote_option(flag: str, value: str | bytes) -> str:
     """Returns ``FLAG VALUE``, or ``FLAG=VALUE`` if the value would otherwise be taken for an option."""
-    return f"{flag}{'=' if os.fsdecode(value).startswith('-') else ' '}{quote(value)}"
+    text = os.fsdecode(value)
+    # Without quotes, final punctuation would seem to belong to the sentence around the option.
+    word = _in_quotes(text) if text.endswith((".", ",", ":")) else quote(text)
+    return f"{flag}={word}" if text.startswith("-") else f"{flag} {word}"
 
 
 def quote_path(path: str | bytes) -> str:
     """Returns a path as a command's operand, with ``./`` before a name that would be taken for an option."""
     name = os.fsdecode(path)
     return quote(f"./{name}" if name.startswith("-") and name != "-" else name)
+
+
+def split_command(line: str) -> list[str]:
+    """Returns the words of a command line that this module has quoted."""
+    import re
+    import shlex
+
+    def without_escapes(piece: re.Match[str]) -> str:
+        if not piece[0].startswith("$"):
+            return piece[0]
+        value = os.fsencode(piece[0][2:-1]).decode("unicode_escape").encode("latin-1", "replace")
+        return shlex.quote(os.fsdecode(value))
+
+    return shlex.split(re.sub(_PIECE_PATTERN, without_escapes, line))
+
+
+def _in_quotes(text: str) -> str:
+    """Returns text in the most legible kind of quotes that leaves it unchanged."""
+    if not text.isprintable():
+        return f"$'{''.join(map(_escape, text))}'"
+    if "'" in text and _SPECIAL_IN_DOUBLE_QUOTES.isdisjoint(text):
+        return f'"{text}"'
+    return "'" + text.replace("'", "'\"'\"'") + "'"
 
 
 def _escape(character: str) -> str:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Mapping, Sequence
 
+from mrcore.base.shell import split_command
 from mrcore.bench.report import (
     CPU,
     MEASURES,
@@ -85,8 +85,8 @@ def _without_projections(title: str) -> str:
 def _differs_only_in_file(job: Job, title: str) -> bool:
     """Returns whether a command is the job's with another Python file. A class that both name must be the same."""
     try:
-        ours = shlex.split(job.title)
-        theirs = shlex.split(title)
+        ours = split_command(job.title)
+        theirs = split_command(title)
     except ValueError:  # the title of a dataset is not a command line
         return False
     if job.file_index is None or len(ours) != len(theirs):

@@ -10,6 +10,7 @@ import re
 
 import msgspec
 
+from mrcore.base.shell import quote_option
 from mrcore.base.urls import is_url
 from mrcore.engine.expr.expressions import Col, Lit, literal_of
 from mrcore.engine.scan.pruning import UNKNOWN, may_be_true, may_fail, substituted
@@ -258,7 +259,8 @@ def _as_text_if_lossy(column: Column, texts: Iterable[str | None], options: Path
         ):
             options.note_once(
                 f"partition column {column.name} is text, because as a number {text!r} would lose digits or equal "
-                f"another value: for numbers, state its type: --type {column.name}=float, or in a schema"
+                f"another value: for numbers, state its type: {quote_option('--type', f'{column.name}=float')}, "
+                "or in a schema"
             )
             return Column(column.name, "string")
     return column

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from mrcore.base.shell import quote_option
 from mrcore.errors import UsageError, wrong_column_type
 from mrcore.formats.arrow.arrow_types import narrow_type
 from mrcore.formats.row_form import NUMBERS, WIDE_TYPES
@@ -101,7 +102,8 @@ def check_keys(left: dict[str, str], right: dict[str, str], node: Join) -> tuple
             cast_type = "float" if are_numbers else "str"  # as text, 1 and 1.00 would differ
             raise wrong_column_type(
                 f"join keys differ in type: {left_key!r} is {kinds[0]}, and {right_key!r} is {kinds[1]}: declare one "
-                f"type for both where the files are read, as in --type {column_to_retype}={kind} or "
+                "type for both where the files are read, as in "
+                f"{quote_option('--type', f'{column_to_retype}={kind}')} or "
                 f"types={{{column_to_retype!r}: {kind!r}}}; for Parquet and Arrow, in the schema= of each; or apply "
                 f"cast({{{left_key!r}: {cast_type}}}) to the left rows, and cast({{{right_key!r}: {cast_type}}}) to "
                 "the right ones",

@@ -10,6 +10,7 @@ import contextlib
 import re
 
 from mrcore.base.notes import rewritten_notes
+from mrcore.base.shell import QUOTED_PATTERN, split_command
 from mrcore.errors import MrcoreError, UserCodeError
 from mrcore.formats.discovery.paths import FLAG_LIKE_NAMES
 
@@ -26,7 +27,7 @@ _RENAMED = {"type": "types", "null": "nulls", "skip-lines": "skip_lines"}
 _WITH_VALUE = "type|null|skip-lines|header|schema|encoding|delimiter|quote|escape|comment|decimal|thousands|duplicates"
 _WITH_VALUE += "|errors|format"
 # A flag's value in shell syntax. "or", "for" and "if" continue the sentence after a bare flag, so they are not values.
-_VALUE = r"""(?:'[^']*'|"'")+|(?!(?:or|for|if) )[^\s'(]+?(?=[,:;]?(?:\s|$)|\. )"""
+_VALUE = rf"""{QUOTED_PATTERN}|(?!(?:or|for|if) )[^\s'(]+?(?=[,:;]?(?:\s|$)|\. )"""
 _FLAG = rf"(?<!\S)--(?:({'|'.join(_SWITCHES)})|({_WITH_VALUE})(?![\w-])(?:[ =]({_VALUE}))?)(?![\w-])"
 _MASK = "\udc00"  # no decoder produces this surrogate, so no message has it
 _OR_SCHEMA = ". If the reader has a schema=, state the type there"
@@ -56,15 +57,13 @@ def _arguments(flags: re.Match[str]) -> str:
 
 def _argument(match: re.Match[str]) -> str:
     """Returns the Python keyword argument for one match of ``_FLAG``."""
-    import shlex
-
     switch, flag, word = match.groups()
     if switch:
         return _SWITCHES[switch]
     name = _RENAMED.get(flag, flag)
     if word is None:
         return f"{name}="
-    text = "".join(shlex.split(word)) if word[0] in "'\"" else word
+    text = "".join(split_command(word)) if re.fullmatch(QUOTED_PATTERN, word) else word
     column, _, kind = text.rpartition("=")
     values = {"type": {column: kind}, "null": [text], "header": text.split(",")}
     if flag == "delimiter":
@@ -86,7 +85,7 @@ def naming_arguments() -> Iterator[None]:
 def name_arguments(error: MrcoreError) -> None:
     """Translates CLI flags to Python arguments in the message of an error, in place."""
     if error.args and isinstance(text := error.args[0], str) and not isinstance(error, UserCodeError):
-        addition = _OR_SCHEMA if " --type " in _with_masked_paths(text) else ""
+        addition = _OR_SCHEMA if re.search(" --type[ =]", _with_masked_paths(text)) else ""
         error.args = (as_arguments(text) + addition, *error.args[1:])
 
 

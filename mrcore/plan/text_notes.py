@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-import shlex
 
+from mrcore.base.shell import quote, quote_option
 from mrcore.errors import UsageError
 from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.row_form import NUMBERS, JsonLines
@@ -59,8 +59,9 @@ def note_text_order(rows: Node, value: Value) -> None:
     elif re.fullmatch(_NUMBER, first_value := first_text(value, JsonLines)):
         note_once(
             rows,
-            f"column {name!r} has numbers in quotes, such as {first_value!r}, which are compared as text: --type "
-            f"{shlex.quote(f'{name}=float')} reads them as numbers; add --null for missing-value markers such as NA",
+            f"column {name!r} has numbers in quotes, such as {first_value!r}, which are compared as text: "
+            f"{quote_option('--type', f'{name}=float')} reads them as numbers; add --null for missing-value markers "
+            "such as NA",
         )
     elif sources and all(column.numbers for column in sources):
         note_once(
@@ -73,7 +74,7 @@ def note_text_order(rows: Node, value: Value) -> None:
         note_once(
             rows,
             f"column {name!r} has {marker!r} among its numbers, and is compared as text after a conversion to text: "
-            f"--null={shlex.quote(marker)} (nulls={[marker]}) reads the column as numbers",
+            f"--null={quote(marker)} (nulls={[marker]}) reads the column as numbers",
         )
     else:
         note_times_of_day(rows, [value])

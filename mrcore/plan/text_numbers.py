@@ -13,6 +13,7 @@ import re
 from msgspec.structs import replace
 
 from mrcore.base.notes import note
+from mrcore.base.shell import quote, quote_option
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expression_types import CONCAT, converted, scale_of, type_of_leaf, typed_call
 from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, PARSES, SORT_KEY_END, Call, Col, Lit, literals_of, set_of
@@ -148,7 +149,7 @@ def as_number(rows: Node, value: Value, numbers: NumericText) -> Value:
         note_once(
             rows,
             f"column {name_of(value)!r} is used as numbers, and {marker!r}{others} is treated as a missing value: "
-            f"write --null={_shell_word(marker)} (nulls=[{marker!r}]) to read that value as null in all steps",
+            f"write --null={quote(marker)} (nulls=[{marker!r}]) to read that value as null in all steps",
         )
     return apply(f"parse_{numbers.type}", without_separators(value, numbers))
 
@@ -182,13 +183,6 @@ def original_text(sortable: Expression) -> Call:
 def sortable_numbers(rows: Node, value: Value, numbers: NumericText) -> Value:
     """Returns numeric text prefixed with a sort key. Missing values become null."""
     return with_sort_key(value, apply("float_sort_text", as_number(rows, value, numbers._replace(type="float"))))
-
-
-def _shell_word(text: str) -> str:
-    """Shell-quotes a value for a note. ``shlex`` is imported lazily because most jobs print no notes."""
-    import shlex
-
-    return shlex.quote(text)
 
 
 def _may_be_numbers(column: Column) -> bool:
@@ -226,15 +220,15 @@ def why_text(column: Column) -> str:
             f"numbers{alternative if 'thousands' in option else ''}"
         )
     if is_missing(value.encode()):
-        options = f"--null={_shell_word(value)} --type {_shell_word(f'{column.name}=float')}"
+        options = f"--null={quote(value)} {quote_option('--type', f'{column.name}=float')}"
         return (
             f"its sample has only missing-value markers such as {value!r}: write {options} if the other values are "
             "numbers"
         )
     if not any(character.isdigit() for character in value):
-        return f"it has the value {value!r}: write --null={_shell_word(value)} if that marks a missing value"
+        return f"it has the value {value!r}: write --null={quote(value)} if that marks a missing value"
     if value.lstrip("+-").replace(".", "", 1).isdigit():
-        return f"it has the value {value!r}: write --type {_shell_word(f'{column.name}=float')} to read numbers"
+        return f"it has the value {value!r}: write {quote_option('--type', f'{column.name}=float')} to read numbers"
     return f"it has the value {value!r}: convert it with replace() and cast()"
 
 
@@ -278,7 +272,7 @@ def note_float_keys(rows: Node, names: Sequence[str], *, meets_others: bool = Fa
                 note_once(
                     rows,
                     f"keys of column {column.name!r} are numbers, so {column.markers[0]} and other spellings of that "
-                    f"number are the same key: --type {_shell_word(f'{column.name}=string')} keeps them apart",
+                    f"number are the same key: {quote_option('--type', f'{column.name}=string')} keeps them apart",
                 )
                 break
 

@@ -6,8 +6,7 @@ whether it may hold booleans, and only then are the other files sampled.
 
 from __future__ import annotations
 
-import shlex
-
+from mrcore.base.shell import quote_option
 from mrcore.engine.expr.expressions import SET, Lit, literals_of, show
 from mrcore.plan.nodes import cached_in_nodes
 from mrcore.plan.text_numbers import note_once
@@ -69,7 +68,7 @@ def check_columns(rows: Node, columns: Sequence[Value], *, all_files: bool) -> N
             return
     if len(examples) > 1:
         types = ", ".join([f"{name!r}: bool" for name in names])
-        flags = " ".join([f"--type {shlex.quote(f'{name}=bool')}" for name in names])
+        flags = " ".join([quote_option("--type", f"{name}=bool") for name in names])
         note_once(
             rows,
             f"{' and '.join(map(repr, names))}: truth values are compared as text, and are spelled differently, as in "

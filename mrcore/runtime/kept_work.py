@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import os
-import shlex
 
 from mrcore.base.config import show_size
+from mrcore.base.shell import quote_command
 from mrcore.base.urls import is_url, without_secrets
 from mrcore.errors import shown
 from mrcore.plan.options import ClusterPlace
@@ -41,7 +41,7 @@ def describe_kept(scope: JobScope, sinks: SinkGroup, cluster: ClusterPlace | Eng
     sizes = [f"{show_size(sum(map(_bytes_in, directories)))} on this machine"]
     if tasks:
         sizes.insert(0, f"{tasks:,} task{'s' if tasks != 1 else ''}")
-    command = shlex.join(["rm", "-r", *map(os.fsdecode, directories)])
+    command = quote_command(["rm", "-r", *map(os.fsdecode, directories)])
     if isinstance(cluster, ClusterPlace):
         from mrcore.distributed.driver.job_runs import name_in
 
@@ -50,7 +50,7 @@ def describe_kept(scope: JobScope, sinks: SinkGroup, cluster: ClusterPlace | Eng
             cancel_args += ["--token-file", os.path.abspath(os.fsdecode(cluster.token_file))]
         if cluster.pin:
             cancel_args += ["--pin", cluster.pin]
-        command = f"{shlex.join(cancel_args)}; {command}"
+        command = f"{quote_command(cancel_args)}; {command}"
     if cluster is not None:
         retention = "" if isinstance(cluster, ClusterPlace) else " for ten minutes"
         sizes.append(f"up to {show_size(scope.written_bytes)} on the workers{retention}")
@@ -103,7 +103,7 @@ def _how_to_resume(scope: JobScope, spelling: Spelling) -> str:
     words = list(scope.control.command)
     end = words.index("--") if "--" in words else len(words)  # what follows are paths or the job's own arguments
     options = [word for word in words[2:end] if word not in (spelling.overwrite, spelling.resume)]
-    command = shlex.join([*words[:2], spelling.resume, *options, *words[end:]])
+    command = quote_command([*words[:2], spelling.resume, *options, *words[end:]])
     # The value of a variable for Hadoop Streaming may be a secret, and the error goes to logs.
     has_secrets = any(word.lstrip("-").startswith("cmdenv") or without_secrets(word) != word for word in words)
     is_showable = command.isprintable() and "`" not in command and len(command) <= COMMAND_CHARS_MAX

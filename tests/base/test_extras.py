@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from mrcore.base import extras
+from mrcore.base import extras, shell
 
 METADATA = """Metadata-Version: 2.4
 Name: mrcore
@@ -32,7 +32,8 @@ def advice(site, direct_url, installer="pip install"):
         (site / name).parent.mkdir(parents=True, exist_ok=True)
         if text is not None:
             (site / name).write_text(text)
-    shutil.copy(extras.__file__, site / "mrcore/base")
+    for module in (extras, shell):
+        shutil.copy(module.__file__, site / "mrcore/base")
     code = (
         "from mrcore.base import extras; extras._installer = lambda: "
         f"{installer!r}; print(extras.install_advice('fast'), end='')"

@@ -8,13 +8,16 @@ import subprocess
 
 import pytest
 
-from mrcore.base.shell import quote, quote_command, quote_option, quote_path
+from mrcore.base.shell import quote, quote_command, quote_option, quote_path, split_command
 from mrcore.base.terminal import escape_controls
 from mrcore.errors import shown
 
 PIECES = [
     *(bytes([byte]) for byte in range(1, 256)),
-    *(text.encode() for text in ["$(touch ran)", "`touch ran`", "; touch ran;", "'", "\\'", "\n", "é", "\u202e", "\xa0"]),
+    *(
+        text.encode()
+        for text in ["$(touch ran)", "`touch ran`", "; touch ran;", "'", "\\'", "\n", "é", "\u202e", "\xa0"]
+    ),
 ]
 
 
@@ -38,6 +41,10 @@ def test_a_shell_without_dollar_quotes_sees_one_word_for_each_value_and_runs_non
     assert os.listdir(tmp_path) == []
 
 
+def test_a_quoted_command_is_split_into_its_words():
+    assert [*map(os.fsencode, split_command(quote_command(values())))] == values()
+
+
 def test_the_escapes_of_messages_do_not_alter_a_quoted_value():
     line = quote_command([*values(), "\ud800"])
     assert shown(line) == escape_controls(line) == line
@@ -53,6 +60,8 @@ def test_the_escapes_of_messages_do_not_alter_a_quoted_value():
         (quote_option("--null", "n/a"), "--null n/a"),
         (quote_option("--null", "-"), "--null=-"),
         (quote_option("--type", "-a b=int"), "--type='-a b=int'"),
+        (quote_option("--thousands", "."), "--thousands '.'"),
+        (quote("name = 'Ann'"), "\"name = 'Ann'\""),
         (quote_path("-rf"), "./-rf"),
         (quote_path("-"), "-"),
     ],

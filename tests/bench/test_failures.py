@@ -84,7 +84,7 @@ def test_the_remedy_of_a_failed_standard_job_works(capsys):
     Path("in").write_bytes(b"the market\x92s drop\nthe end\n")
     assert bench("in") == 3
     assert run_counts() == [1, 1, 0, 0, 1, 1]
-    assert "--skip-bad N" in (err := capsys.readouterr().err) and "'mrcore bench -- dedup --near OPTIONS PATH'" in err
+    assert "--skip-bad N" in (err := capsys.readouterr().err) and "`mrcore bench -- dedup --near OPTIONS PATH`" in err
     assert bench("--overwrite -- dedup --near --skip-bad 1 in") == 0
 
 

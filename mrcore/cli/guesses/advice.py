@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import contextlib
 import re
-import shlex
 
+from mrcore.base.shell import quote_command
 from mrcore.cli.guesses import equivalents as known
 from mrcore.cli.guesses.recipes import (
     COMMAND_LENGTH_MAX,
@@ -178,7 +178,7 @@ def _suggest_option(
             return advice
         else:
             corrected += [part.format(value) for part in replacement.split()]
-    command = shlex.join(["mrcore", *corrected])
+    command = quote_command(["mrcore", *corrected])
     # If a file has disappeared from the command, an option probably consumed it as its value.
     keeps_files = all(word in corrected for word in words[1:] if is_file(word))
     if keeps_files and len(command) <= COMMAND_LENGTH_MAX and "-h" not in words and "--help" not in words:

@@ -7,8 +7,8 @@ reported, at the price of also reporting some that make no difference.
 from __future__ import annotations
 
 import re
-import shlex
 
+from mrcore.base.shell import split_command
 from mrcore.cli.guesses import equivalents as known
 from mrcore.cli.guesses.translations import aggregates_of, assignment_of, condition_of, renaming_of
 
@@ -44,7 +44,7 @@ def omitted(pairs: Sequence[tuple[str, str]], recipe: known.Recipe, command: str
     """
     if recipe == known.STREAMING:  # this recipe passes on all options
         return []
-    suggested = shlex.split(command)[1:]
+    suggested = split_command(command)[1:]
     words = [word for _, word in pairs]
     if recipe == known.SPLIT_LINES:  # its program contains the file and the number of lines
         numbers = [re.fullmatch(r"(?:-l?)?0*(\d+)", word) for word in words]

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
 
+from mrcore.base.shell import quote, quote_command
 from mrcore.cli.guesses.equivalents import DESCENDING, EXAMPLES, GROUPING, LIMITS, RENAMED, SPLIT_PROGRAM
 from mrcore.cli.guesses.omissions import omitted
 from mrcore.cli.guesses.translations import aggregates_of, assignment_of, condition_of, program_of, renaming_of
@@ -105,7 +105,7 @@ def _sentence(recipe: Recipe, values: dict[str, str], words: Sequence[str]) -> s
     if all(name in values for name in re.findall(r"\{(\w+)\}", recipe.command)):
         command = _with_options(recipe.command, values).format_map(values)
         if len(command) <= COMMAND_LENGTH_MAX:
-            missing = shlex.join(omitted(_pairs_in(words), recipe, command))
+            missing = quote_command(omitted(_pairs_in(words), recipe, command))
             if len(missing) <= COMMAND_LENGTH_MAX:
                 caveat = f" (this leaves out {missing})" if missing else ""
                 return f"to {recipe.purpose}{caveat}, run: {command}"
@@ -136,11 +136,6 @@ def _with_options(command: str, values: dict[str, str]) -> str:
     return " ".join([program, verb, *options, *rest])
 
 
-def _quoted(word: str) -> str:
-    """Quotes a word for a shell. Conditions often have single quotes, which are easier to read inside double ones."""
-    return f'"{word}"' if "'" in word and not re.search(r'["$`\\!]', word) else shlex.quote(word)
-
-
 def _pairs_in(words: Sequence[str]) -> list[tuple[str, str]]:
     """Returns a (previous word, word) pair for each word. ``--name=value`` counts as two words."""
     parts = [part for word in words for part in (word.split("=", 1) if word.startswith("--") else [word])]
@@ -158,7 +153,7 @@ def _kept_options(pairs: Sequence[tuple[str, str]]) -> dict[str, str]:
             and not is_file(value)
         ):
             words_by_flag.setdefault(flag, []).extend([f"{flag}={value}"] if value.startswith("-") else [flag, value])
-    return {flag: " ".join(map(_quoted, words)) for flag, words in words_by_flag.items()}
+    return {flag: quote_command(words) for flag, words in words_by_flag.items()}
 
 
 def _values_in(words: Sequence[str]) -> dict[str, str]:
@@ -177,28 +172,28 @@ def _values_in(words: Sequence[str]) -> dict[str, str]:
     values = {"count": EXAMPLES["count"]} | _kept_options(pairs)
     # Input files.
     if files and files[0].endswith(".py"):
-        values["job"] = shlex.join(files)
+        values["job"] = quote_command(files)
     elif files:
-        values["text"] = shlex.join(files)
+        values["text"] = quote_command(files)
         if len(files) == 2:
-            values["first_text"] = shlex.quote(files[0])
-            values["second_text"] = shlex.quote(files[1])
+            values["first_text"] = quote(files[0])
+            values["second_text"] = quote(files[1])
         if len(files) == 1 and (lines := lines_per_file(words)):
-            values["split_text"] = _quoted(SPLIT_PROGRAM.format(path=files[0], lines=lines))
+            values["split_text"] = quote(SPLIT_PROGRAM.format(path=files[0], lines=lines))
         if all(map(is_table, files)):
             values["table"] = values["text"]
             values |= {"two_tables": values["text"]} if len(files) == 2 else {}
     # Column names.
     if len(names := list(dict.fromkeys(filter(is_names, operands)))) == 1:
-        values["columns"] = shlex.quote(names[0])
-        values["key"] = shlex.quote(names[0])
+        values["columns"] = quote(names[0])
+        values["key"] = quote(names[0])
         direction = ":desc" if any(word in DESCENDING for word in words) else ""
-        values["order"] = shlex.quote(",".join([name + direction for name in names[0].split(",")]))
+        values["order"] = quote(",".join([name + direction for name in names[0].split(",")]))
         values |= {} if "," in names[0] else {"value": values["key"]}
     if len(groups := [word for previous, word in pairs if previous in GROUPING and word in names]) == 1:
-        values["group"] = shlex.quote(groups[0])
+        values["group"] = quote(groups[0])
         if len(others := [name for name in names if name != groups[0]]) == 1 and "," not in others[0]:
-            values["aggregated"] = shlex.quote(others[0])
+            values["aggregated"] = quote(others[0])
     # The seed, the output format and the row count.
     if seeds := [word for previous, word in pairs if previous == "--seed" and word.isdecimal()]:
         values["seed"] = seeds[-1]
@@ -209,24 +204,24 @@ def _values_in(words: Sequence[str]) -> dict[str, str]:
     # A single operand may be a condition, a search pattern, an assignment or a list of renames.
     if len(operands) == 1:
         if condition := condition_of(operands[0]):
-            values["condition"] = shlex.quote(condition)
+            values["condition"] = quote(condition)
         else:
-            values["pattern"] = shlex.quote(operands[0])
+            values["pattern"] = quote(operands[0])
         for name, call in (("put", assignment_of(operands[0])), ("rename", renaming_of(operands[0]))):
             if len(files) == 1 and (program := program_of(files[0], call)):
-                values[name] = _quoted(program)
+                values[name] = quote(program)
     if limits := [word for previous, word in pairs if previous in LIMITS and word == values["count"]]:
         values["limit"] = limits[0]
     # Several sort keys in Miller's syntax, such as `-f a -nr b`.
     keys = [(previous, word) for previous, word in pairs if word in names]
     if len(keys) > 1 and all(flag in _SORT_KEYS for flag, _ in keys):
         terms = [name + (":desc" if flag in DESCENDING else "") for flag, word in keys for name in word.split(",")]
-        values["order"] = shlex.quote(",".join(terms))
+        values["order"] = quote(",".join(terms))
     values |= _aggregation_in(pairs)
     if "--where" in values and "table" in values:
-        values["condition"] = " --where ".join([_quoted(word) for previous, word in pairs if previous == "--where"])
+        values["condition"] = " --where ".join([quote(word) for previous, word in pairs if previous == "--where"])
     if "-input" in words and "-output" in words:
-        values["streaming"] = shlex.join(words[min(words.index(flag) for flag in _HADOOP_FLAGS if flag in words) :])
+        values["streaming"] = quote_command(words[min(words.index(flag) for flag in _HADOOP_FLAGS if flag in words) :])
     return values
 
 
@@ -235,10 +230,10 @@ def _aggregation_in(pairs: Sequence[tuple[str, str]]) -> dict[str, str]:
     value_by_flag = dict(pairs)
     if "-a" not in value_by_flag:
         aggregates = aggregates_of(",".join([word for before, word in pairs if before == "--agg"]))
-        return {"aggregates": shlex.quote(aggregates or "count")}
+        return {"aggregates": quote(aggregates or "count")}
     if not is_names(value_by_flag.get("-f", "")) or not (
         aggregates := aggregates_of(value_by_flag["-a"], value_by_flag["-f"])
     ):
         return {}
-    groups = {"key": shlex.quote(value_by_flag["-g"])} if is_names(value_by_flag.get("-g", "")) else {}
-    return {"aggregates": shlex.quote(aggregates), **groups}
+    groups = {"key": quote(value_by_flag["-g"])} if is_names(value_by_flag.get("-g", "")) else {}
+    return {"aggregates": quote(aggregates), **groups}

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from mrcore.base.notes import rewritten_notes
+from mrcore.base.shell import quote_command
 from mrcore.base.urls import without_secrets
 from mrcore.bench.corpus import Corpus
 from mrcore.bench.report import Setting
@@ -70,8 +71,8 @@ def workload_of(arguments: argparse.Namespace, named_commands: Mapping[str, str]
         paths = paths or own_paths
         if own_paths != paths:
             raise UsageError(
-                f"the job {name} reads {shown(shlex.join(own_paths))}, but the benchmark's input is "
-                f"{shown(shlex.join(paths))}: leave the paths out of the job's command"
+                f"the job {name} reads {quote_command(own_paths)}, but the benchmark's input is "
+                f"{quote_command(paths)}: leave the paths out of the job's command"
             )
         jobs.append(job._replace(name=name))
         parsed_commands.append(parsed)
@@ -142,7 +143,7 @@ def _standard_workload(arguments: argparse.Namespace) -> Workload:
     for words in commands:
         job, _ = _job_of([*words.split(), *field, *corpus.paths])
         # A job's error names options that bench itself does not have.
-        jobs.append(job._replace(remedy=f"To give this job options, run 'mrcore bench -- {job.title} OPTIONS PATH'"))
+        jobs.append(job._replace(remedy=f"To give this job options, run `mrcore bench -- {job.title} OPTIONS PATH`"))
     remedy = "if each file is a document, run 'mrcore bench -- dedup --whole-files PATH'"
     warning = f"dedup and quality treated each line as a document: {remedy}"
     return Workload(jobs, corpus, [warning] if _takes_lines_as_documents(parse(["dedup"]), corpus) else [])
@@ -188,7 +189,7 @@ def _job_of(argv: Sequence[str]) -> tuple[Job, argparse.Namespace]:
     title_words[1:1] = [f"...{weight}" for weight in weights]  # so that a baseline with other weights does not match
     job_file = getattr(parsed, "job", None)
     file_index = next((index for index, word in enumerate(other_words) if word is job_file), None)
-    return Job(shown(shlex.join(title_words)), command, file_index=file_index, has_secrets=hidden_count > 0), parsed
+    return Job(quote_command(title_words), command, file_index=file_index, has_secrets=hidden_count > 0), parsed
 
 
 def _operands_of(parsed: argparse.Namespace) -> list[tuple[str, str]]:

@@ -10,6 +10,7 @@ import re
 import sys
 
 from mrcore.base.notes import note
+from mrcore.base.shell import quote_path
 from mrcore.base.tuples import NamedTuple
 from mrcore.base.urls import is_url
 from mrcore.cli.arguments.input_options import input_paths
@@ -483,8 +484,9 @@ def _refusing_jobs(path: str) -> AbstractContextManager[None]:
 
     file = shown(path)
     return refusing_jobs(
-        f"{file} has no MapReduce class, and starts a job of its own: run it with 'python {file}', or put that call "
-        f'under if __name__ == "__main__": and name a function that returns a dataset, as in {file}:NAME'
+        f"{file} has no MapReduce class, and starts a job of its own: run it with `python {quote_path(path)}`, or "
+        'put that call under if __name__ == "__main__": and name a function that returns a dataset, as in '
+        f"{quote_path(path)}:NAME"
     )
 
 
@@ -563,10 +565,10 @@ def _find_definition(
     if not names:
         raise UsageError(f"no job: {file} has no class or function: see 'mrcore help run' for how to write a job")
     if len(names) == 1:
-        raise UsageError(f"no default job: {file} has only {names[0]}: write {file}:{names[0]} to run that")
+        raise UsageError(f"no default job: {file} has only {names[0]}: write {quote_path(path)}:{names[0]} to run that")
     # The function that builds the dataset is usually defined after its helpers.
-    example = f"{file}:{names[0 if jobs else -1]}"
-    raise UsageError(f"ambiguous job: {file} has {', '.join(names)}: write {file}:NAME, such as {example}")
+    example = f"{quote_path(path)}:{names[0 if jobs else -1]}"
+    raise UsageError(f"ambiguous job: {file} has {', '.join(names)}: write {quote_path(path)}:NAME, such as {example}")
 
 
 def _defaults(module: ModuleType, is_default: Callable[[object], bool]) -> list[Callable[..., Any]]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import re
 
+from mrcore.base.shell import quote, quote_option
 from mrcore.cli.arguments.options import add_common, add_verb
 from mrcore.cli.arguments.row_options import add_partition_by, add_rows, rows_of
 from mrcore.cli.arguments.server_options import add_server_output
@@ -174,8 +175,6 @@ def _columns_of(results: dict[str, Any]) -> list[str]:
 
 def _check_numbers(rows: Node, results: dict[str, Any]) -> None:
     """Raises UsageError, with a command-line remedy, if a numeric aggregate is applied to a non-numeric column."""
-    import shlex
-
     from mrcore.engine.aggregates.registry import AGGREGATES, identify
     from mrcore.formats.row_form import Columnar
     from mrcore.plan.nodes import Table
@@ -200,7 +199,7 @@ def _check_numbers(rows: Node, results: dict[str, Any]) -> None:
                 if column.type == "string" and is_typed_file and not column.in_path:
                     remedy += f"; in Python, mr.col({column.name!r}).cast(float) reads it as numbers"
                 elif column.type == "string" and not column.arrow:
-                    remedy += f"; --type {shlex.quote(f'{column.name}=float')} reads it as numbers"
+                    remedy += f"; {quote_option('--type', f'{column.name}=float')} reads it as numbers"
                 reason = why_text(column)
                 problem = f"{function} needs a numeric column, but {column.name!r} has type {column.type}"
                 raise UsageError(f"{problem}: {reason or remedy}") from None
@@ -243,6 +242,6 @@ def _no_aggregate(name: str, column: str) -> UsageError:
         column = call[3].strip("*")
     function = OUR_NAMES.get(function, function)
     if function in AGGREGATES:
-        return UsageError(f"unknown aggregate {name!r}: write {function}{':' if column else ''}{column}")
+        return UsageError(f"unknown aggregate {name!r}: write {quote(f'{function}:{column}' if column else function)}")
     choices = f"choose one of {', '.join(AGGREGATES)}"
     return UsageError(f"unknown aggregate {name!r}{did_you_mean(function, AGGREGATES, choices)}")

@@ -17,6 +17,7 @@ import contextlib
 import operator
 import re
 
+from mrcore.base.shell import quote_option
 from mrcore.base.tuples import NamedTuple
 from mrcore.dataflow.expr.expressions import Expr, col, lit
 from mrcore.engine.expr.expressions import columns_in
@@ -116,9 +117,7 @@ def partition_conditions(texts: Iterable[str], partitions: Table) -> list[Expres
 
 def late_key_remedy(name: str) -> str:
     """Returns advice on declaring a JSON key that schema inference has not seen."""
-    import shlex
-
-    return f"if the key first occurs late in the input, state its type, as in --type {shlex.quote(f'{name}=int')}"
+    return f"if the key first occurs late in the input, state its type, as in {quote_option('--type', f'{name}=int')}"
 
 
 class _Parser:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import argparse
 import re
 
+from mrcore.base.shell import quote
 from mrcore.errors import UsageError, did_you_mean, missing_column, wrong_column_type
 
 TYPE_CHECKING = False
@@ -174,7 +175,9 @@ def check_column(flag: str, name: str, known: Sequence[str], rows: Rows) -> None
     if known and may_have_extra_keys(rows.plan):
         remedy += f"; {late_key_remedy(name)}"
     if name.isdecimal() and 0 < int(name[:9]) <= len(known):  # a column position, as in cut
-        raise missing_column(f"{flag}: no column {name!r}: write its name, {known[int(name) - 1]!r}, not its position")
+        raise missing_column(
+            f"{flag}: no column {name!r}: write its name, {quote(known[int(name) - 1])}, not its position"
+        )
     raise missing_column(f"{flag}: no column {name!r}{did_you_mean(name, known, remedy)}")
 
 
@@ -191,7 +194,8 @@ def _order_of(rows: Rows, sort_options: Sequence[str], input_columns: Sequence[s
             raise UsageError(f"--sort applies after --select, which drops the column {name!r}: add it to --select")
         if name not in available and (stem := name.rpartition(":")[0]) in available:
             raise UsageError(
-                f"invalid --sort {text}: write {stem}:asc or {stem}:desc; the column's type determines how it sorts"
+                f"invalid --sort {quote(text)}: write {quote(f'{stem}:asc')} or {quote(f'{stem}:desc')}; the column's "
+                "type determines how it sorts"
             )
         check_column("--sort", name, available, rows)
         _check_comparable("--sort", rows, name, "choose another column")
@@ -228,7 +232,7 @@ def _check_comparable(flag: str, rows: Rows, name: str, remedy: str) -> None:
             check_keys_of(rows.plan, [name])
     except UsageError:
         fields = [field for field in field_names(rows) if field.startswith(f"{name}.")]
-        field_hint = f", or name a field of it, such as {fields[-1]}" if fields else ""
+        field_hint = f", or name a field of it, such as {quote(fields[-1])}" if fields else ""
         raise wrong_column_type(
             f"{flag} cannot compare the values of {name!r}, which are not scalar: {remedy}{field_hint}", name
         ) from None

@@ -16,6 +16,7 @@ from mrcore.base.server_urls import (
     server_kind,
     topic_url,
 )
+from mrcore.base.shell import quote
 from mrcore.cli.arguments.server_options import MESSAGE_FORMATS, SERVER_OUTPUT, TOPIC_INPUT, given_flags
 from mrcore.cli.parser import parser_of
 from mrcore.errors import UsageError, shown
@@ -88,7 +89,7 @@ def _check_url_allowed(command: str, action: argparse.Action, url: str, argument
         remedy = "to write to the database, put -o before the URL; to read a table, export it with psql's \\copy"
         raise UsageError(f"a database can only be an output: {shown(url)}: {remedy}")
     if "metadata_prefix" not in arguments and "format_flag" not in arguments:
-        remedy = f"copy it to a file first, with 'mrcore convert -o FILE {shown(url)}'"
+        remedy = f"copy it to a file first, with `mrcore convert -o FILE {quote(url)}`"
         raise UsageError(f"'{command}' cannot read a topic: {remedy}")
     topic_url(url)
 

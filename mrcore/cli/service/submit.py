@@ -10,6 +10,7 @@ import os
 import re
 
 from mrcore.base.notes import note
+from mrcore.base.shell import quote_option
 from mrcore.cli.arguments.options import INPUT_HELP
 from mrcore.cli.parser import WIDTH, Commands, Parser, add_command, subcommand_parsers
 from mrcore.cli.printing.output import check_open, write_note, write_out
@@ -156,7 +157,8 @@ def _submit(arguments: argparse.Namespace) -> ServedHandle:
     if (verb != "run" and not paths) or ("-" in arguments.paths and len(arguments.paths) > 1):
         raise UsageError("a service cannot read standard input: name files on its machine")
     if verb == "sort" and re.fullmatch(_SORT_KEY, arguments.submission_key or ""):
-        note(f"--key is the idempotency key of the submission: to sort by a key, write -k {arguments.submission_key}")
+        option = quote_option("-k", arguments.submission_key)
+        note(f"--key is the idempotency key of the submission: to sort by a key, write {option}")
     client = client_of(arguments)
     options = _options_of(arguments, is_local=client.is_local)
     env = getattr(arguments, "env", None)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 
+from mrcore.base.shell import quote, quote_path
 from mrcore.errors import UsageError, shown
 
 TYPE_CHECKING = False
@@ -67,12 +68,13 @@ def refuse_foreign_source(text: str, path: str) -> None:
 def streaming_remedy(path: str, interpreter: str = "") -> str:
     """Returns advice with the command that runs the program at ``path`` as a Hadoop Streaming job."""
     import os
-    import shlex
 
     name = os.path.basename(path)
-    command = shlex.quote(f'{interpreter}"{name}"' if " " in name else interpreter + name)
-    role = f"-mapper cat -reducer {command}" if "reduc" in name.lower() else f"-mapper {command}"
-    return shown(f"run it with: mrcore streaming -input PATH -output DIR -file {shlex.quote(path)} {role}")
+    # Hadoop splits the command again, by rules of its own.
+    program = f"./{name}" if name.startswith("-") else name
+    command = interpreter + (f'"{program}"' if " " in name or "'" in name else program)
+    role = "-mapper cat -reducer" if "reduc" in name.lower() else "-mapper"
+    return f"run it with: mrcore streaming -input PATH -output DIR -file {quote_path(path)} {role} {quote(command)}"
 
 
 def _remedy(framework: str, methods: Collection[str]) -> str:

@@ -7,6 +7,7 @@ from typing import Any, Generic, NoReturn, Self, TypeVar
 
 from msgspec.structs import replace
 
+from mrcore.base.shell import quote_option
 from mrcore.dataflow.arguments import explains_methods, missing_attribute_error, whole_number
 from mrcore.dataflow.methods.column_checks import (
     UNSEEN,
@@ -550,7 +551,7 @@ def _to_row_aggregate(name: str, aggregate: Any) -> RowAggregate:
 
 def _as_floats(column: str) -> str:
     """Returns the part of an error message that shows how to declare a column as float."""
-    return f"with types={{{column!r}: 'float'}}, or --type {column}=float"
+    return f"with types={{{column!r}: 'float'}}, or {quote_option('--type', f'{column}=float')}"
 
 
 def _with_former(plan: Node, former: tuple[Node, Node]) -> Node:

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from mrcore.base.shell import quote
 from mrcore.errors import UsageError
 from mrcore.net.addresses import is_loopback_host, parse_addresses
 from mrcore.net.tcp import TcpConnection
@@ -64,4 +65,5 @@ def loopback_refusal(connection: PeerConnection, addresses: tuple[str, ...], pub
     problem = f"other machines cannot fetch from the loopback address {addresses[0]}"
     if public_host_of(connection):
         return Refusal(f"{problem}: name an address of this worker's machine with --advertise")
-    return Refusal(f"{problem}: start this worker with --coordinator {public_host}, without --advertise", public_host)
+    remedy = f"start this worker with --coordinator {quote(public_host)}, without --advertise"
+    return Refusal(f"{problem}: {remedy}", public_host)

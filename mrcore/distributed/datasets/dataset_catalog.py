@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
 from mrcore.base.ids import parse_task
+from mrcore.base.shell import quote
 from mrcore.distributed.datasets.orphans import Orphans
 from mrcore.distributed.datasets.part_places import replica_matches
 from mrcore.distributed.datasets.part_upkeep import PartUpkeep, ReplicationTarget
@@ -212,7 +213,7 @@ class DatasetCatalog:
         claim = self._claims.get(name)
         existing = self._coordinator.scheduler.ledger.datasets.get(name)
         if existing is not None and existing.id != dataset and not replaces:
-            return f"dataset exists: {name}: name another one, or remove it with 'mrcore cluster rm {name}'"
+            return f"dataset exists: {name}: name another one, or remove it with 'mrcore cluster rm {quote(name)}'"
         if claim is not None and claim.dataset != dataset and now < claim.until:
             return f"somebody else writes the dataset {name} now: name another one, or wait"
         self._claims[name] = _Claim(dataset, now + CLAIM_S)

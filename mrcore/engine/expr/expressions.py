@@ -27,6 +27,7 @@ from typing import Any, TypeVar
 import msgspec
 from xxhash import xxh3_64_hexdigest
 
+from mrcore.base.shell import quote_option
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr import json_values
@@ -706,19 +707,21 @@ def not_a_number(expression: Call, text: str) -> str:
     """Returns the error message for a value that one of :data:`PARSES` cannot parse."""
     kind = PARSES[expression.operation]
     (value,) = expression.arguments
-    text = text[:SHOWN_MAX]
     name = value.name if isinstance(value, Col) else show(value)
+
+    def declared_as(new_kind: str) -> str:
+        return f"{quote_option('--type', f'{name}={new_kind}')}, or types={{{name!r}: {new_kind!r}}}"
+
+    problem = f"not a number of type {kind}: column {name}: {text[:SHOWN_MAX]!r}"
     if expression.operation in STRICT_PARSES and re.match(_LEADING_ZEROS, text.strip()):
-        return (
-            f"not a number of type {kind}: column {name}: {text!r}: its leading zeros would be lost: to keep the text, "
-            f"write --type {name}=string, or types={{{name!r}: 'string'}}"
-        )
-    problem = f"not a number of type {kind}: column {name}: {text!r}"
+        return f"{problem}: its leading zeros would be lost: to keep the text, write {declared_as('string')}"
     if kind == "int" and _to_float(text.strip()) is not None:
-        return f"{problem}: write --type {name}=float, or types={{{name!r}: 'float'}}, and name any markers with --null"
+        return f"{problem}: write {declared_as('float')}, and name any markers with --null"
+    if len(text) > SHOWN_MAX:
+        return f"{problem}: write {declared_as('string')}"
     return (
-        f"{problem}: if it stands for a missing value, write --null {text!r}, or nulls=[{text!r}]; "
-        f"else write --type {name}=string, or types={{{name!r}: 'string'}}"
+        f"{problem}: if it stands for a missing value, write {quote_option('--null', text)}, or nulls=[{text!r}]; "
+        f"else write {declared_as('string')}"
     )
 
 

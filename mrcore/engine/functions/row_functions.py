@@ -9,6 +9,7 @@ import pickle
 from decimal import Decimal
 from typing import Any
 
+from mrcore.base.shell import quote_option
 from mrcore.engine.aggregates import Several
 from mrcore.engine.aggregates.value_aggregates import plain
 from mrcore.engine.expr.expressions import INT_MAX, Expression, function_of
@@ -175,7 +176,7 @@ class CsvLine:
     def __call__(self, row: dict[str, Any]) -> bytes:
         if len(row) > len(self.names):
             extra_key = next(key for key in row if key not in self.names)
-            remedy = f"state its type when the files are read, as in --type {extra_key}=string"
+            remedy = f"state its type when the files are read, as in {quote_option('--type', f'{extra_key}=string')}"
             error = ValueError(f"a row has a key that is not a column: {extra_key!r}: {remedy}")
             raise with_code(error, ErrorCode.NEW_KEY)
         return encode_below_header([row[name] for name in self.names], self.names, self.delimiter)

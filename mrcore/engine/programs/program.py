@@ -13,7 +13,6 @@ import errno
 import fcntl
 import os
 import select
-import shlex
 import signal
 import subprocess
 import time
@@ -22,6 +21,7 @@ from typing import Self
 
 from mrcore import resources
 from mrcore.base.config import show_size
+from mrcore.base.shell import quote_command
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.programs.pipe_lines import BUFFER_BYTES, LineTooLong, PipeLines
 from mrcore.engine.programs.program_log import ProgramLog
@@ -313,7 +313,7 @@ class Program:
 
     def _place(self) -> str:
         """Returns the truncated command line and the task, for an error message."""
-        command = shown(shlex.join(map(os.fsdecode, self._command.words)))
+        command = quote_command(self._command.words)
         return f"{command[:_COMMAND_CHARS_MAX]}{'...' if len(command) > _COMMAND_CHARS_MAX else ''}, {self._task}"
 
     def _failure(self, problem: str, status: str, remedy: str) -> UserCodeError:

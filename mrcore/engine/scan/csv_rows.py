@@ -7,6 +7,7 @@ import re
 import msgspec
 
 from mrcore.base.findings import Kind, report
+from mrcore.base.shell import quote, quote_option
 from mrcore.engine.column_names import HIDDEN
 from mrcore.errors import BadRecordError, ErrorCode, InputError, did_you_mean, shown, with_code
 from mrcore.formats.csv.csv_header import Header, delimiter_hint, fill_row, read_header, reader_of
@@ -156,26 +157,29 @@ class CsvRows:
             return BadRecordError(
                 f"{reason}: {location}: {_quoted(excerpt.splitlines()[0] if excerpt else b'')}: {remedy}"
             )
-        value = self._value_at(line[offset:])
-        remedy = self._remedy_for_value(fault, self._wanted[reader.fault_column], value.decode(errors="replace"))
+        value, is_whole = self._value_at(line[offset:])
+        column = self._wanted[reader.fault_column]
+        remedy = self._remedy_for_value(fault, column, value.decode(errors="surrogateescape"), is_whole=is_whole)
         error = BadRecordError(f"{reason}: {location}, column {name}: {_quoted(value)}: {remedy}")
         return with_code(error, ErrorCode.READ_MISMATCH, name) if fault in _TYPE_FAULTS else error
 
-    def _value_at(self, text: bytes) -> bytes:
-        """Returns the field at the start of ``text``, without its quotes."""
-        quote = self._form.quote.encode()
-        if quote and text.lstrip(b" ").startswith(quote):
-            return text.lstrip(b" ")[1:].partition(quote)[0]
-        return re.split(b"[%b\r\n]" % re.escape(self._form.delimiter.encode()), text)[0]
+    def _value_at(self, text: bytes) -> tuple[bytes, bool]:
+        """Returns the field at the start of an excerpt, without its quotes, and whether the excerpt has all of it."""
+        mark = self._form.quote.encode()
+        if mark and (field := re.match(b" *%b((?:[^%b]|%b%b)*)" % ((re.escape(mark),) * 4), text)):
+            value = field[1]  # inner quotes stay doubled, which is how the reader compares a field with --null
+            end = field.end() + 1
+        else:
+            value = re.split(b"[%b\r\n]" % re.escape(self._form.delimiter.encode()), text)[0]
+            end = len(value)
+        return value, end < _SHOWN_BYTES
 
-    def _remedy_for_value(self, fault: str, column: Column, value: str) -> str:
+    def _remedy_for_value(self, fault: str, column: Column, value: str, *, is_whole: bool) -> str:
         """Returns advice on the options that would accept a value that does not parse as its column's type."""
-        import shlex
-
         from mrcore.formats.csv.csv_separators import number_option
 
         def typed(kind: str) -> str:
-            return f"--type {shlex.quote(f'{column.name}={kind}')}"
+            return quote_option("--type", f"{column.name}={kind}")
 
         skip = self._or_skip
         if fault == "not utf-8":
@@ -185,7 +189,8 @@ class CsvRows:
             float_option = f" {typed(NUMBERS[1])}" if column.type == "int" else ""
             remedy = f"{option}{float_option} if it is a number, or "
         elif fault == "other type" and not re.search(r"\d", value):
-            remedy = f"--null={shlex.quote(shown(value))} if it stands for a missing value, or "
+            if is_whole:
+                remedy = f"--null={quote(value)} if it stands for a missing value, or "
         elif column.type in TIMES:
             remedy = f"{remedy_for_time(column.name, column.type, value)}, or "
         elif column.type == "int" and fault != "zeros first":

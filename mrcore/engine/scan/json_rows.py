@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 import re
-import shlex
 
 import msgspec
 
 from mrcore.base.findings import Kind, report
+from mrcore.base.shell import quote_option
 from mrcore.base.urls import is_url
 from mrcore.errors import BadRecordError, BudgetError, ErrorCode, shown, with_code
 from mrcore.formats.codecs.decompression import reader_of, text_reader
@@ -229,7 +229,7 @@ def _remedy(column: Column, fault: str, value: bytes) -> str:
 
     def state(kind: str) -> str:
         """Returns the command-line and Python options that set the column's type."""
-        return f"--type {shlex.quote(f'{column.name}={kind}')} (types={{{column.name!r}: {kind!r}}})"
+        return f"{quote_option('--type', f'{column.name}={kind}')} (types={{{column.name!r}: {kind!r}}})"
 
     try:
         parsed = json.loads(value, parse_int=float)
@@ -252,8 +252,8 @@ def _remedy(column: Column, fault: str, value: bytes) -> str:
     if column.type == "string":
         return f"{as_text}, or {as_json}"
     remedies = [f"write {as_json}"] if as_json else []
-    if type(parsed) not in (list, dict) and len(text) <= SHOWN_BYTES and text.isprintable():
-        option = f"--null{'=' if text.startswith('-') else ' '}{shlex.quote(text)}"
+    if type(parsed) not in (list, dict) and len(text) <= SHOWN_BYTES:
+        option = quote_option("--null", text)
         remedies.insert(0, f"if it stands for a missing value, write {option} (nulls=[{text!r}])")
     return "; or ".join(remedies) or "fix the line"
 

@@ -11,9 +11,9 @@ uncompressed text with a byte order mark.
 from __future__ import annotations
 
 import codecs
-import os
 import re
 
+from mrcore.base.shell import quote_path
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.storage.inputs.mapped import HEAD_BYTES as HEAD_BYTES
 from mrcore.storage.inputs.mapped import STDIN, shown_name
@@ -279,8 +279,6 @@ def _format_by_suffix(path: bytes) -> str | None:
 
 def _unsupported_format_error(path: bytes, kind: str, evidence: str) -> InputError:
     """Returns the error for an archive or an unsupported compression, naming a command that extracts the data."""
-    import shlex
-
     name = shown_name(path)
     is_archive = _has_tar_name(name)  # a decompressor would only produce a tar file
     command = _KINDS["tar" if is_archive else kind][1]
@@ -288,8 +286,7 @@ def _unsupported_format_error(path: bytes, kind: str, evidence: str) -> InputErr
         where = "standard input"
         remedy = f"pipe it through {command}"
     else:
-        file = os.fsdecode(name)
         where = shown(name)
-        remedy = f"decompress it: {command} {shown(shlex.quote(file))} | mrcore ..."
+        remedy = f"decompress it: {command} {quote_path(name)} | mrcore ..."
     # Corpus extraction writes the text before the first colon to its output, as the reason for skipping the file.
     return InputError(f"{kind} data, {evidence}: {where}: {remedy}; or read its raw bytes: {RAW_BYTES_OPTION}")

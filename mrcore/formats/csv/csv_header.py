@@ -13,6 +13,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from mrcore.base.shell import quote_option
 from mrcore.base.tuples import NamedTuple
 from mrcore.errors import BadRecordError, InputError, shown
 from mrcore.formats.json.json_text import field_text
@@ -301,7 +302,7 @@ def delimiter_hint(names: Sequence[str], form: Csv) -> str:
 
 def delimiter_option(delimiter: str) -> str:
     """Returns the command-line option that selects this delimiter."""
-    return "--delimiter tab" if delimiter == "\t" else f"--delimiter {delimiter!r}"
+    return quote_option("--delimiter", {"\t": "tab", "\x01": "\\x01"}.get(delimiter, delimiter))
 
 
 def utf_16(head: bytes) -> str:

@@ -9,11 +9,11 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
 
 import msgspec
 
 from mrcore.base.notes import note
+from mrcore.base.shell import quote_option
 from mrcore.errors import InputError, shown, suppress_unless_outage
 from mrcore.formats.codecs.decompression import CR_LINES, expect_heads, open_head, open_start
 from mrcore.formats.csv.csv_dialect import (
@@ -501,15 +501,16 @@ def _find_columns(
         others = ", ".join(list(sample.kept_as_text)[1:6])
         note(
             f"column {name!r} of {show_input(first_path)} is read as text, because {reason}"
-            f"{f' (likewise {others})' if others else ''}: --type {shlex.quote(f'{name}=float')} reads it as numbers"
+            f"{f' (likewise {others})' if others else ''}: "
+            f"{quote_option('--type', f'{name}=float')} reads it as numbers"
         )
     if sample.possible_versions:
         name, version = next(iter(sample.possible_versions.items()))
         others = ", ".join(list(sample.possible_versions)[1:6])
         note(
             f"column {name!r} of {show_input(first_path)} is read as numbers, so {version} is {version[:-1]}"
-            f"{f' (likewise {others})' if others else ''}: if it holds versions, --type "
-            f"{shlex.quote(f'{name}=string')} keeps the text"
+            f"{f' (likewise {others})' if others else ''}: if it holds versions, "
+            f"{quote_option('--type', f'{name}=string')} keeps the text"
         )
     return columns
 

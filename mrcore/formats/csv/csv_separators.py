@@ -11,6 +11,7 @@ import re
 
 import msgspec
 
+from mrcore.base.shell import quote_option
 from mrcore.base.tuples import NamedTuple
 from mrcore.formats.csv.csv_header import header_in
 from mrcore.formats.csv.csv_sample import LIKE_NUMBER, NON_NUMERIC_VALUES_MAX, Sample
@@ -158,7 +159,7 @@ def number_option(value: str) -> str:
         return ""
     if pair[1:] and not any(character in value for character in (_SPACES if pair[1] == " " else pair[1])):
         return ""
-    thousands = f"--thousands {pair[1:]!r} " if pair[1:] else ""
+    thousands = f"{quote_option('--thousands', pair[1:])} " if pair[1:] else ""
     return (thousands + ("--decimal ','" if pair[0] == "," and "," in value else "")).rstrip()
 
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import re
 
+from mrcore.base.shell import quote_option
 from mrcore.errors import UsageError
 from mrcore.kernels.values.value import read_time
 
@@ -94,10 +95,8 @@ def joined_type(kind: str, form: str) -> str:
 
 def type_option(name: str, kind: str, form: str) -> str:
     """Returns the command-line option and the Python argument that declare a column's type, for messages."""
-    import shlex
-
     full_type = joined_type(kind, form)
-    return f"--type {shlex.quote(f'{name}={full_type}')} (types={{{name!r}: {full_type!r}}})"
+    return f"{quote_option('--type', f'{name}={full_type}')} (types={{{name!r}: {full_type!r}}})"
 
 
 def orders_of(text: str) -> list[str]:

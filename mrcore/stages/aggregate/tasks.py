@@ -7,6 +7,7 @@ import os
 from typing import cast
 
 from mrcore.base.findings import now_reading
+from mrcore.base.shell import quote_option
 from mrcore.engine.minimum_memory import MERGE_LEAST, top_filter_bytes
 from mrcore.engine.operators.row_spec import columns_after, columns_used
 from mrcore.engine.parts import open_part
@@ -333,8 +334,8 @@ def _overflow_error(grouping: Grouping, result_index: int) -> MrcoreError:
     if aggregate.column.startswith(("value ", "inner ")):  # a temporary column, to which --type cannot apply
         return MrcoreError(f"a sum overflowed int64: {aggregate.name}: convert its values with cast(float)")
     return MrcoreError(
-        f"a sum overflowed int64: {aggregate.name}: read its column as floats, with --type {aggregate.column}=float, "
-        "or convert it with cast(float)"
+        f"a sum overflowed int64: {aggregate.name}: read its column as floats, with "
+        f"{quote_option('--type', f'{aggregate.column}=float')}, or convert it with cast(float)"
     )
 
 

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import os
-import shlex
-
 from mrcore.base.config import MIB
+from mrcore.base.shell import quote_command
 from mrcore.engine.minimum_memory import MERGE_LEAST, combiner_least
 from mrcore.errors import shown
 from mrcore.formats.discovery.inputs import Input, find_inputs
@@ -136,4 +134,4 @@ def _with_duplicate_inputs(inputs: list[Input], read: Files) -> list[Input]:
 
 def _show(words: Words) -> str:
     """Returns a command as shell-quoted text for display."""
-    return shown(shlex.join(map(os.fsdecode, words)))
+    return quote_command(words)

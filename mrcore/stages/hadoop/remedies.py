@@ -5,9 +5,9 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import shlex
 from collections.abc import Iterator, Mapping
 
+from mrcore.base.shell import quote_path
 from mrcore.errors import UserCodeError, shown
 from mrcore.stages.hadoop.job import StreamingJob, Words
 
@@ -49,7 +49,7 @@ def _remedy_of(words: Words, log: str, shipped: Mapping[bytes, str]) -> str:
         # -files keeps only the last component of a path, so suggest the top directory.
         top_name = path.partition("/")[0]
         if top_name not in ("", ".", "..") and os.fsencode(top_name) not in shipped_names and os.path.exists(path):
-            return f"ship {shown(top_name)} with -files {shown(shlex.quote(top_name))}"
+            return f"ship {shown(top_name)} with -files {quote_path(top_name)}"
     return ""
 
 

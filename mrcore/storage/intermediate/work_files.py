@@ -14,6 +14,7 @@ import re
 import stat
 
 from mrcore.base.ids import FileKind, kind_of_file, parse_step
+from mrcore.base.shell import quote_path
 from mrcore.base.tuples import NamedTuple
 from mrcore.errors import OutputExistsError, reason, shown
 from mrcore.storage.filesystem.files import closing_fd
@@ -141,8 +142,8 @@ def writable_by_others_error(path: bytes, restart_remedy: str) -> OutputExistsEr
     """Returns the error for a file or directory that other users could have changed."""
     folder = path[: path.index(b"/_work")] if b"/_work" in path else path
     return OutputExistsError(
-        f"writable by other users: {shown(path)}: if you trust its contents, chmod -R go-w {shown(folder)} and retry; "
-        f"otherwise {restart_remedy}"
+        f"writable by other users: {shown(path)}: if you trust its contents, chmod -R go-w {quote_path(folder)} and "
+        f"retry; otherwise {restart_remedy}"
     )
 
 

@@ -8,6 +8,7 @@ import sys
 import threading
 from typing import Any, TypeVar
 
+from mrcore.base.shell import quote
 from mrcore.errors import InputError, UsageError, shown
 from mrcore.storage.stores.base import UNVERSIONED, ObjectInfo, Store
 from mrcore.storage.stores.retries import OPTIONS as RETRY_OPTIONS
@@ -213,9 +214,9 @@ class Sftp(FsspecStore):
         if "@revoked" in names or not any(map(str.__eq__, names, hashed)):
             name, _, port = host[1:].partition("]:") if host.startswith("[") else (host, "", "22")
             problem = f"the host key of {shown(self.root)} is unknown, changed or revoked: {key.fingerprint}"
-            raise UsageError(
-                f"{problem}: if you trust this key, run: ssh-keyscan -p {port} {name} >> {self._known_hosts_files[0]}"
-            )
+            known_hosts = os.path.expanduser(self._known_hosts_files[0])
+            command = f"ssh-keyscan -p {quote(port)} {quote(name)} >> {quote(known_hosts)}"
+            raise UsageError(f"{problem}: if you trust this key, run: {command}")
 
     def fetch(self, system: Any, path: str, start: int, stop: int) -> bytes:
         """Returns a range of a file, using pipelined requests. ``cat_file`` would wait for each 32 KiB."""

@@ -21,7 +21,7 @@ def shell(shell):
 @pytest.mark.parametrize(
     ("command", "said"),
     [
-        (f"sort {TOPIC}", "'mrcore sort' cannot read a topic: copy it to a file first, with 'mrcore convert -o FILE"),
+        (f"sort {TOPIC}", "'mrcore sort' cannot read a topic: copy it to a file first, with `mrcore convert -o FILE"),
         (f"index {TOPIC}", "'mrcore index' cannot read a topic"),
         (f"dedup -o out {TOPIC}", "cannot read a topic"),
         (f"sort -o {TOPIC} a.csv", "'mrcore sort' cannot write to a topic"),

@@ -139,7 +139,7 @@ def test_unique_compares_late_keys(shell):
     [
         ("convert --select k --sort n", "--sort applies after --select, which drops the column 'n'"),
         ("convert --select k,k", "--select has the column 'k' twice"),
-        ("head --select 2", "write its name, 'n', not its position"),
+        ("head --select 2", "write its name, n, not its position"),
         ("head --sort x", "--sort: no column 'x': the columns are k, n"),
         ("convert --sort n:nr", "write n:asc or n:desc"),
         ("convert --sample 0.05", "a percentage up to 100, such as 5%"),

@@ -46,7 +46,7 @@ def test_a_script_whose_output_exists_is_told_too(shell):
 
 def test_a_script_without_a_class_writes_nothing(shell):
     shell.write("script.py", b"import mrcore as mr\nmr.read_text('script.py').count().write_tsv('counts/')\n")
-    assert shell.run("run", "script.py", "script.py").failed(2, "run it with 'python script.py'")
+    assert shell.run("run", "script.py", "script.py").failed(2, "run it with `python script.py`")
     assert os.listdir(shell.folder) == ["script.py"]
 
 
