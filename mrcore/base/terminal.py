@@ -1,7 +1,11 @@
 """Escapes control codes in terminal output, so that data cannot retitle the window, clear it or hide text.
 
-C0 codes except TAB and LF, DEL, the C1 codes, and invalid UTF-8 are written in the form ``\\x1b``. Pipes and files get
-the bytes unchanged, and so does a terminal if ``MRCORE_RAW_CONTROL_CHARS`` is set to anything but ``0``.
+C0 codes except TAB and LF, DEL, the C1 codes, and invalid UTF-8 are written in the form ``\\x1b``. Unicode's
+bidirectional embeddings, overrides and isolates, which reverse the text after them, are written in the form
+``\\u202e``. The directional marks and the joiners stay, because ordinary Arabic, Hebrew and Persian text needs them.
+
+Pipes and files get the bytes unchanged, and so does a terminal if ``MRCORE_RAW_CONTROL_CHARS`` is set to anything but
+``0``.
 """
 
 from __future__ import annotations
@@ -14,6 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
 _ESCAPES = {code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0)) if chr(code) not in "\t\n"}
+_ESCAPES |= {code: f"\\u{code:04x}" for code in (*range(0x202A, 0x202F), *range(0x2066, 0x206A))}
 
 
 def needs_escapes(fd: int) -> bool:

@@ -9,10 +9,10 @@ import tty
 import pytest
 
 import mrcore as mr
-from mrcore.base.terminal import escape_pieces
+from mrcore.base.terminal import escape_controls, escape_pieces
 
-VALUE = "\x1b]0;title\x07\x7f\x9b\u00e9"
-SHOWN = "\\x1b]0;title\\x07\\x7f\\x9b\u00e9".encode()
+VALUE = "\x1b]0;title\x07\x7f\x9b\u00e9\u202e\u2067"
+SHOWN = "\\x1b]0;title\\x07\\x7f\\x9b\u00e9\\u202e\\u2067".encode()
 JOB = b"""
 import mrcore as mr
 def pairs(paths): return mr.read_text(paths).map(lambda line: (line, 1)).reduce_by_key(max)
@@ -105,6 +105,16 @@ def test_a_program_that_names_a_terminal_or_prints_an_error_is_safe_too(tmp_path
             call()
         text = "".join(traceback.format_exception(raised.value))
         assert "title" in text and "\x1b" not in text
+
+
+def test_only_the_characters_that_reverse_text_are_escaped():
+    reversing = "\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069"
+    assert escape_controls(reversing) == ascii(reversing)[1:-1]
+    # Hebrew and Arabic with directional marks, and Persian with a zero-width non-joiner.
+    ordinary = (
+        "\u05e9\u05dc\u05d5\u05dd\u200f \u0633\u0644\u0627\u0645\u061c\u200e \u0645\u06cc\u200c\u0631\u0648\u0645"
+    )
+    assert escape_controls(ordinary) == ordinary
 
 
 def test_a_character_may_be_cut_by_the_end_of_a_piece():
