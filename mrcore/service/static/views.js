@@ -2,6 +2,7 @@
 
 import { html } from "./vendor/htm-preact.js";
 import { useAnswer, usePages } from "./shared/answers.js";
+import { jsonOf } from "./shared/api.js";
 import { Answered, Card, Choice, Empty, Facts, Notice, Table, When } from "./shared/parts.js";
 import { hrefOf, setQuery, useTitle } from "./shared/route.js";
 import { NONE, count, plural, size } from "./shared/words.js";
@@ -61,7 +62,7 @@ function LookUp({ view, query }) {
   const pages = usePages(question);
   const path = question + (pages.cursor ? `&after=${encodeURIComponent(pages.cursor)}` : "");
   const answer = useAnswer(path, { everyMs: view.stream ? EVERY_MS : 0, keeps: true });
-  const shown = (value) => (value == null ? NONE : typeof value === "object" ? JSON.stringify(value) : String(value));
+  const shown = (value) => (value == null ? NONE : typeof value === "object" ? jsonOf(value) : String(value));
   const column = (name) => [name, (row) => shown(row[name]), numbers.includes(name) ? "number" : ""];
   return html`<div class="row" role="search">
       <${Choice} label="Which keys" value=${query.way} options=${WAYS} choose=${(way) => setQuery({ way })} />

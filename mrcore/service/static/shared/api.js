@@ -30,6 +30,17 @@ export function queryOf(values) {
 
 export const address = (path) => `api/v1/${path}`;
 
+/** Parses JSON. An integer that a Number cannot hold exactly, such as a 64-bit ID, becomes a BigInt. */
+export function parseJson(text) {
+  const exact = (_, value, context) =>
+    (!Number.isSafeInteger(value) && /^-?\d+$/.test(context?.source) ? BigInt(context.source) : value);
+  return /\d{16}/.test(text) ? JSON.parse(text, exact) : JSON.parse(text); // a reviver is several times slower
+}
+
+/** The inverse of parseJson. */
+export const jsonOf = (content) =>
+  JSON.stringify(content, (_, value) => (typeof value === "bigint" ? JSON.rawJSON(String(value)) : value));
+
 /** Returns the response to a request, or throws a Refusal. */
 export async function request(url, options = {}) {
   const silence = (why) => new Refusal(0, "away", `the service does not answer: ${why}: try again`);
@@ -42,16 +53,16 @@ export async function request(url, options = {}) {
 }
 
 export async function get(path, signal) {
-  return (await request(address(path), { signal })).json();
+  return parseJson(await (await request(address(path), { signal })).text());
 }
 
 /** Sends a write request with a file or JSON body. An idempotency `key` makes retries safe. */
 export async function send(method, path, { body, key } = {}) {
   const headers = key ? { "Idempotency-Key": key } : {};
   if (body) headers["Content-Type"] = body instanceof Blob ? "application/octet-stream" : "application/json";
-  const bytes = body instanceof Blob ? body : JSON.stringify(body);
+  const bytes = body instanceof Blob ? body : jsonOf(body);
   const response = await request(address(path), { method, headers, body: bytes });
-  return response.status === 204 ? null : response.json();
+  return response.status === 204 ? null : parseJson(await response.text());
 }
 
 export const newKey = () => crypto.getRandomValues(new Uint32Array(4)).join("-");

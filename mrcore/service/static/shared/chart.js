@@ -8,10 +8,10 @@ import { Card } from "./parts.js";
 export function Chart({ title, points, show, tone, ends, least = 0, summary }) {
   const [pointed, setPointed] = useState(null);
   if (!points.length) return null;
-  const most = Math.max(...points.map((one) => one.value));
-  const top = Math.max(most, least);
-  const line = points.flatMap(({ x, from = x, value }) => [from, x].map((at) => `${at} ${1 - value / (top || 1)}`))
-    .join("L");
+  const most = points.reduce((largest, { value }) => (value > largest ? value : largest), 0); // may be a BigInt
+  const top = most > least ? most : least;
+  const heightOf = (value) => 1 - Number(value) / Number(top || 1);
+  const line = points.flatMap(({ x, from = x, value }) => [from, x].map((at) => `${at} ${heightOf(value)}`)).join("L");
   const chosen = (pointed != null && points.find(({ x }) => x >= pointed)) || points.at(-1);
   const point = ({ clientX, currentTarget }) => {
     const box = currentTarget.getBoundingClientRect();

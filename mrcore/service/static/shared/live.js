@@ -3,7 +3,7 @@
 // A browser allows only six connections per origin. So among the visible tabs, only the holder of a lock listens, and
 // it broadcasts the events to the others. A hidden tab releases the lock, and reloads its data when it is shown again.
 
-import { address, get, link, setLink, tell } from "./api.js";
+import { address, get, link, parseJson, setLink, tell } from "./api.js";
 
 const FIRST_EVENT_MS = 4000; // the first event is immediate, so this much delay means a buffering proxy
 const RETRY_MS = 1000;
@@ -60,7 +60,7 @@ async function hearUntilTrouble(pass, polls, signal) {
       source.addEventListener(kind, (event) => {
         clearTimeout(timer);
         if (kind === "reset") pass("link", polls ? "polling" : "live");
-        pass(kind, JSON.parse(event.data));
+        pass(kind, parseJson(event.data));
       });
     }
   });

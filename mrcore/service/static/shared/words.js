@@ -1,8 +1,9 @@
-// Formats numbers, sizes and times for display.
+// Formats numbers, sizes and times for display. A count or a size may be a BigInt; see parseJson in api.js.
 
 export const NONE = "–";
 
-export const count = (number) => (number == null ? NONE : Math.round(number).toLocaleString("en-US"));
+export const count = (number) =>
+  (number == null ? NONE : (typeof number === "bigint" ? number : Math.round(number)).toLocaleString("en-US"));
 
 export const plural = (number, noun) => `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
 
@@ -10,8 +11,9 @@ const digits = (number) => number.toFixed(number < 9.95 ? 1 : 0);
 
 export const percent = (share) => `${digits(100 * share)} %`;
 
-export function size(bytes) {
-  if (bytes == null) return NONE;
+export function size(value) {
+  if (value == null) return NONE;
+  const bytes = Number(value);
   const power = Math.min(5, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
   return power ? `${digits(bytes / 1024 ** power)} ${"KMGTP"[power - 1]}iB` : `${Math.round(bytes)} B`;
 }
