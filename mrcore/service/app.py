@@ -98,5 +98,5 @@ class _PathHandler:
         """Returns the response for a rejected request: a JSON error, or the sign-in page for a browser's 401."""
         problem = refusal.problem
         if problem.status == 401 and self._path in pages.BROWSER_PATHS:
-            return pages.sign_in_page(problem.detail if self._path == pages.LOGIN else "")
+            return pages.sign_in_page(request, problem.detail if self._path == pages.LOGIN else "")
         return Response(msgspec.json.encode(problem), problem.status, refusal.headers, PROBLEM)

@@ -10,6 +10,7 @@ import os
 import re
 from urllib.parse import parse_qs
 
+from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response
 
 from mrcore.service.access import SESSION_S
@@ -46,17 +47,27 @@ def _file(call: Call, name: str) -> Response:
     return Response(content, headers=headers, media_type=_TYPES.get(os.path.splitext(name)[1], "text/plain"))
 
 
-def sign_in_page(error: str) -> Response:
-    """Returns the sign-in form with status 401.
-
-    No other file is served before sign-in, so the style is inline, and the Content-Security-Policy lists its hash.
-    """
-    page = _files()["login.html"].decode()
-    styles = [hashlib.sha256(style.encode()).digest() for style in re.findall(r"<style>(.*?)</style>", page, re.DOTALL)]
-    hashes = " ".join([f"'sha256-{base64.b64encode(digest).decode()}'" for digest in styles])
-    policy = f"default-src 'self'; style-src {hashes}; base-uri 'none'; form-action 'self'; frame-ancestors 'self'"
-    headers = {"Content-Security-Policy": policy, "WWW-Authenticate": "Bearer"}
+def sign_in_page(request: Request, error: str) -> Response:
+    """Returns the sign-in form with status 401."""
+    page = _files()["login.html"].decode().replace("<!-- query -->", "?page=docs" if _wants_docs(request) else "")
+    headers = {"Content-Security-Policy": _policy_for(page), "WWW-Authenticate": "Bearer"}
     return HTMLResponse(page.replace("<!-- error -->", html.escape(error)), 401, headers)
+
+
+def _wants_docs(request: Request) -> bool:
+    """Returns whether the browser has opened the API reference, and not the dashboard, before it signed in."""
+    return request.scope["path"] == "/docs" or request.query_params.get("page") == "docs"
+
+
+def _policy_for(page: str) -> str:
+    """Returns a Content-Security-Policy that allows the inline style and script of a page, by their hashes.
+
+    They are inline because no other file is served before sign-in.
+    """
+    sources = ""
+    for tag, content in re.findall(r"<(style|script)>(.*?)</\1>", page, re.DOTALL):
+        sources += f"{tag}-src 'sha256-{base64.b64encode(hashlib.sha256(content.encode()).digest()).decode()}'; "
+    return f"default-src 'self'; {sources}base-uri 'none'; form-action 'self'; frame-ancestors 'self'"
 
 
 async def show_dashboard(call: Call) -> Response:
@@ -86,16 +97,20 @@ async def sign_in(call: Call) -> Response:
         secret = request.query_params.get("code", "") if request.method == "GET" else ""
         caller = service.access.by_code(secret, address)
     if not secret:
-        return sign_in_page("")
+        return sign_in_page(request, "")
     if caller is None:
         if (refusal := service.gate.refuse_unauthenticated(request, has_tried=True)).problem.status != 401:
             raise refusal
-        return sign_in_page("That token or link is not valid. A link works once, within ten minutes.")
-    # Use a meta refresh: after a redirect, a browser would withhold a SameSite=Strict cookie if the link was on another
-    # site.
-    page = '<!doctype html><html lang="en"><title>mrcore</title><meta http-equiv="refresh" content="0; url=./">'
+        return sign_in_page(request, "That token or link is not valid. A link works once, within ten minutes.")
+    # Use a script: after a redirect, a browser would withhold a SameSite=Strict cookie if the link was on another site,
+    # and a meta refresh would lose the address after "#", which names the page that was opened.
+    target = "docs" if _wants_docs(request) else "./"
+    page = (
+        f'<!doctype html><html lang="en"><title>mrcore</title><a href="{target}">Continue</a>'
+        f'<script>location.replace("{target}" + location.hash)</script>'
+    )
     cookie = _cookie(call, await service.access.begin_session(caller), SESSION_S)
-    return HTMLResponse(f'{page}<a href="./">Continue</a>', headers={"Set-Cookie": cookie})
+    return HTMLResponse(page, headers={"Set-Cookie": cookie, "Content-Security-Policy": _policy_for(page)})
 
 
 async def sign_out(call: Call) -> None:

@@ -53,7 +53,7 @@ function App() {
       ${state === "away" && html`<${Notice} tone="warn"><b>The service does not answer.</b> Its jobs keep running.
         ${" "}This page shows the last known state, and updates when the service is back.<//>`}
       ${state === "ended" && html`<${Notice} tone="warn"><b>Your session has ended.</b>
-        ${" "}<a href="login">Sign in again</a> to see what has changed.<//>`}
+        ${" "}<a href="login${location.hash}">Sign in again</a> to see what has changed.<//>`}
       ${leaving.error && html`<${Notice} tone="bad">${leaving.error}<//>`}
       <${Guarded} key="${page}/${id}" page=${(id ? one : all) ?? NoPage} id=${id} query=${query}
         me=${state === "ended" ? undefined : me} />
