@@ -77,6 +77,23 @@ function submissionOf(draft, known, fields, bundle) {
   };
 }
 
+/** Uploads the file that the user has chosen, and returns its blob ID.
+ *
+ * A browser refuses to read a file that has changed since it was chosen, and fetch() reports that as a network error.
+ */
+async function uploaded(file) {
+  try {
+    return (await send("POST", "blobs", { body: file })).blob;
+  } catch (error) {
+    const start = file.size ? file.slice(0, 1) : file; // a missing file has the size 0, and its empty slice is readable
+    const cause = await start.arrayBuffer().then(() => null, (unreadable) => unreadable.name);
+    if (!cause) throw error;
+    document.getElementById("upload").value = ""; // or choosing the same file again would not be a change
+    const change = cause === "NotFoundError" ? "was moved or deleted" : "changed on disk";
+    throw new Error(`the file ${file.name} ${change} after you chose it: choose it again`);
+  }
+}
+
 function Form({ known, like, me }) {
   const verbs = Object.keys(known.verbs)
     .filter((one) => !hasBundle(one) || known.takes_bundles || (one === "run" && known.has_jobs_dir));
@@ -88,7 +105,7 @@ function Form({ known, like, me }) {
   const isStreaming = draft.verb === "streaming";
   const submit = async () => {
     const upload = hasBundle(draft.verb) && draft.upload;
-    const bundle = upload ? (await send("POST", "blobs", { body: upload })).blob : draft.bundle;
+    const bundle = upload ? await uploaded(upload) : draft.bundle;
     const body = submissionOf(draft, options, fields, bundle);
     // If an answer gets lost and the user tries again, the same key keeps the job from running twice.
     if (tried.current.text !== JSON.stringify(body)) tried.current = { text: JSON.stringify(body), key: newKey() };
