@@ -14,6 +14,7 @@ import sys
 import threading
 import time
 
+from mrcore.base.server_urls import server_kind
 from mrcore.cli.stop_requests import StopRequests
 
 TYPE_CHECKING = False
@@ -77,12 +78,27 @@ class ServedJob:
                 start_for_native(arguments.paths, arguments.workers)
             status = perform(arguments, closed)
             if "no_match_status" in arguments and status in (0, arguments.no_match_status):
-                self._record.end("succeeded", counters={"matched": int(not status)})
+                self._record.end("succeeded", counters={"matched": int(not status)}, **self._stamp_if_unplanned())
                 return 0
+            if not status:
+                self._record.end("succeeded", **self._stamp_if_unplanned())
             return status
         except BaseException as error:
             self._error = error
             raise
+
+    def _stamp_if_unplanned(self) -> dict[str, object]:
+        """Returns the output's stamp, unless the command has run a planned job, which records the stamp itself.
+
+        A small sort has no plan, and neither has a resumed job that finds its output complete.
+        """
+        from mrcore.service.job_reading import output_of
+        from mrcore.storage.job_history.history_reader import StoredJob
+        from mrcore.storage.outputs.output_stamps import stamp_fields
+
+        record = StoredJob(self._record.id, self._record.folder)
+        output = None if "plan" in record.about else output_of(record)
+        return {} if output is None or server_kind(output) else stamp_fields(os.fsencode(output))
 
     def _compare_libraries(self, job: str) -> None:
         """Warns about libraries whose version on this machine differs from the submitter's."""

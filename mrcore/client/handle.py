@@ -5,7 +5,8 @@ from __future__ import annotations
 import contextlib
 import os
 import uuid
-from typing import Any, NamedTuple
+from dataclasses import dataclass
+from typing import Any
 from urllib.parse import quote
 
 from mrcore import errors
@@ -28,19 +29,26 @@ _NUMBERS = ("bytes_in", "bytes_out", "records_in", "records_out", "memory", "spi
 _COUNTING = ("wordcount", "top", "ngrams")
 
 
-class ServedResult(NamedTuple):
-    """The result of a job that ran in a service; it has the main attributes of :class:`mrcore.JobResult`.
+@dataclass(frozen=True, slots=True, repr=False)
+class ServedResult:
+    """The result of a job that ran in a service; it has the main attributes of :class:`mrcore.JobResult`."""
 
-    Attributes:
-        outputs: paths of the files on the service's machine, or the URL of an output in an object store. Empty if the
-            job printed its result, which the service then keeps.
-    """
-
-    outputs: tuple[str, ...]
+    _outputs: tuple[str, ...] | InputError
     counters: dict[str, int]
     seconds: dict[str, float]
     id: str
     handle: ServedHandle
+
+    @property
+    def outputs(self) -> tuple[str, ...]:
+        """The paths of the files on the service's machine, or the URL of an output in an object store.
+
+        Raises:
+            InputError: the output had been replaced or removed when ``wait()`` returned.
+        """
+        if isinstance(self._outputs, InputError):
+            raise self._outputs
+        return self._outputs
 
     def read(self) -> Iterator[Any]:
         """Downloads the output and yields its elements.
@@ -49,7 +57,8 @@ class ServedResult(NamedTuple):
         ``wordcount``, and otherwise lines as bytes, without their LF.
 
         Raises:
-            InputError: a value is a pickle, which could run code from the service on this machine.
+            InputError: the output was replaced or removed, or a value is a pickle, which could run code from the
+                service on this machine.
             UsageError: the output is in a store or on a cluster, so the service does not send it.
         """
         from mrcore.formats.typed_text import PICKLE_MARK, parse_line
@@ -118,7 +127,11 @@ class ServedHandle(JobHandle[Any]):
 
     @property
     def outputs(self) -> tuple[str, ...]:
-        """The output's file paths on the service's machine, or its URL; empty until the job has succeeded."""
+        """The output's file paths on the service's machine, or its URL; empty until the job has succeeded.
+
+        Raises:
+            InputError: the files were replaced or removed.
+        """
         job = self.detail()
         if job.state != "succeeded" or job.output is None or job.output.startswith("cluster:") or is_url(job.output):
             return (job.output,) if job.state == "succeeded" and job.output else ()
@@ -168,7 +181,12 @@ class ServedHandle(JobHandle[Any]):
             raise TimeoutError(f"job {self._id} is still {job.state} after {timeout} seconds")
         if job.state != "succeeded":
             raise error_of(job)
-        return ServedResult(self.outputs, job.counters, {"total": job.seconds}, self._id, self)
+        outputs: tuple[str, ...] | InputError
+        try:
+            outputs = self.outputs
+        except InputError as error:  # the job has succeeded, even if a later one has already replaced its output
+            outputs = error
+        return ServedResult(outputs, job.counters, {"total": job.seconds}, self._id, self)
 
     def cancel(self, *, keep: bool = False) -> None:
         """Cancels the job without waiting, and removes its output. Does nothing if the job has ended.
@@ -204,7 +222,11 @@ class ServedHandle(JobHandle[Any]):
                 return
 
     def parts(self) -> list[Part]:
-        """Returns the files of the output."""
+        """Returns the files of the output.
+
+        Raises:
+            InputError: the output was replaced or removed.
+        """
         return self._requests.get(f"{self._path}/output", Output).parts
 
     def read_part(self, part: Part) -> Iterator[bytes]:
@@ -226,6 +248,7 @@ class ServedHandle(JobHandle[Any]):
         """Copies the output atomically into a new or empty directory, and returns the paths of its parts.
 
         Raises:
+            InputError: the output was replaced or removed.
             OutputExistsError: the directory has files, or cannot be written.
         """
         from mrcore.storage.outputs.copied_folder import copy_files

@@ -85,11 +85,14 @@ class Commands:
         self._semaphore = asyncio.Semaphore(CONCURRENT_MAX)
         self._pending_count = 0
 
-    async def ask(self, *words: str, with_notes: bool = False, seconds: float = COMMAND_TIMEOUT_S) -> int:
+    async def ask(
+        self, *words: str, with_notes: bool = False, seconds: float = COMMAND_TIMEOUT_S, module: str = "mrcore"
+    ) -> int:
         """Runs ``mrcore WORDS`` and returns the descriptor of a temporary file with its output. The caller closes it.
 
         Args:
             with_notes: whether to include standard error in the output.
+            module: the module to run with these arguments.
 
         Raises:
             Refusal: the command failed or timed out; the detail is its error message.
@@ -105,7 +108,7 @@ class Commands:
             self._pending_count += 1
             try:
                 async with self._semaphore:
-                    status = await _run(words, out.fileno(), (out if with_notes else stderr).fileno(), seconds)
+                    status = await _run(module, words, out.fileno(), (out if with_notes else stderr).fileno(), seconds)
             finally:
                 self._pending_count -= 1
             if status:
@@ -116,20 +119,20 @@ class Commands:
                 raise Refusal(*code, line or f"'mrcore {words[0]}' exited with status {status}: try again")
             return os.dup(out.fileno())
 
-    async def text(self, *words: str, seconds: float = COMMAND_TIMEOUT_S) -> bytes:
+    async def text(self, *words: str, seconds: float = COMMAND_TIMEOUT_S, module: str = "mrcore") -> bytes:
         """Returns the output of ``mrcore WORDS``, which must be small. Raises Refusal if the command fails."""
-        with open(await self.ask(*words, seconds=seconds), "rb") as file:
+        with open(await self.ask(*words, seconds=seconds, module=module), "rb") as file:
             file.seek(0)
             return file.read()
 
 
-async def _run(words: Sequence[str], stdout_fd: int, stderr_fd: int, seconds: float) -> int:
-    """Runs ``mrcore WORDS`` and returns its exit status. Kills it on timeout or cancellation."""
+async def _run(module: str, words: Sequence[str], stdout_fd: int, stderr_fd: int, seconds: float) -> int:
+    """Runs a module with arguments, and returns its exit status. Kills it on timeout or cancellation."""
     process = await asyncio.create_subprocess_exec(
         sys.executable,
         "-P",
         "-m",
-        "mrcore",
+        module,
         *words,
         stdin=subprocess.DEVNULL,
         stdout=stdout_fd,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from datetime import datetime
 from typing import Any, TypeVar
 
 import msgspec
@@ -13,11 +14,13 @@ from mrcore.service.job_order import JobOrder
 from mrcore.service.messages import Job, JobDetail, PhaseCount, PlanStage, SlowRecord
 from mrcore.service.times import time_of_record
 from mrcore.storage.job_history.history_reader import RUNNING, StoredJob
+from mrcore.storage.outputs.output_stamps import Stamp
 
 T = TypeVar("T")
 
 INPUTS_SHOWN = 5
 TEXT_MAX = 2000
+_CLOCK_SKEW_S = 0.02  # between a file server and this machine; less than the time that another job takes
 
 
 def queued_job(order: JobOrder) -> Job:
@@ -114,6 +117,21 @@ def output_of(record: StoredJob) -> str | None:
     if output is None or output.startswith("cluster:") or is_url(output):
         return output
     return os.path.join(_field(about, "cwd", str, "/"), output).rstrip("/") or "/"
+
+
+def is_output_replaced(record: StoredJob, current: Stamp) -> bool:
+    """Returns whether the output that has the stamp ``current`` is not the one that a successful job wrote."""
+    status = record.status()
+    if (stamp := _field(status, "output_stamp", Stamp, None)) is not None:
+        return not stamp.matches(current)
+    # Releases up to 0.13.0 recorded no stamp, but a job writes its output before it ends. An object has no time here.
+    ended = time_of_record(status.get("ended"))
+    return ended is not None and current.mtime_ns / 1e9 > datetime.fromisoformat(ended).timestamp() + _CLOCK_SKEW_S
+
+
+def replaced_message(record: StoredJob, path: str, subject: str = "output") -> str:
+    """Returns the error for a job whose output or report was replaced. It names no later job, which may be private."""
+    return f"the {subject} of job {record.id} was replaced or changed after the job ended: {path}: run the job again"
 
 
 def _local_job(record: StoredJob, started: str | None) -> Job:

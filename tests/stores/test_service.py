@@ -136,6 +136,18 @@ def test_a_client_gets_the_url_of_the_output_and_its_settings_stay_with_it(serve
     assert service.ask("GET", f"jobs/{result.id}/output/part-00000").is_problem(409, "in_store")
 
 
+@pytest.mark.parametrize(("key", "options"), [("replaced/", {}), ("replaced.tsv", {"single": True})])
+def test_a_job_says_that_its_output_in_a_store_was_replaced(served, key, options):
+    service, store = served
+    (service.data / "other").write_bytes(TEXT.upper())
+    job = {"output": f"{store.url}/{key}", "options": options | {"overwrite": True}}
+    first, second = [service.ended(service.submit(inputs=[name], **job))["id"] for name in ("text", "other")]
+    assert service.ask("GET", f"jobs/{first}/output").is_problem(410, "output_replaced", "was replaced")
+    assert service.ask("GET", f"jobs/{second}/output").is_problem(409, "in_store")
+    earlier, later = [service.command("jobs", "output", job, env=service.env | store.env) for job in (first, second)]
+    assert (earlier.stdout, later.stdout) == (b"", COUNTS.upper()) and b"was replaced" in earlier.stderr
+
+
 @pytest.mark.parametrize(
     ("more", "said"),
     [

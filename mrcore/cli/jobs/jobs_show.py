@@ -183,6 +183,7 @@ def _status(details: dict[str, Any]) -> dict[str, Any]:
     is_running = details["state"] == "running"
     # `workers` is the current number of workers, which is meaningless once the job has ended.
     hidden_keys: tuple[str, ...] = ("stage", "share", "slow", "phase", "operators", *_KEYS_SHOWN_BELOW)
+    hidden_keys += ("output_stamp", "report_stamp")
     hidden_keys += () if is_running else ("workers", "said", "waits")
     status = {name: value for name, value in details["status"].items() if name not in hidden_keys and value != ""}
     slow = details["status"].get("slow")

@@ -12,7 +12,8 @@ from starlette.responses import Response
 from mrcore.base.server_urls import server_kind
 from mrcore.base.urls import is_url
 from mrcore.errors import reason
-from mrcore.service.job_reading import output_of
+from mrcore.service import store_probe
+from mrcore.service.job_reading import is_output_replaced, output_of, replaced_message
 from mrcore.service.messages import Output, Part
 from mrcore.service.operations import API, BYTES, JSON, TEXT, Call, Operation
 from mrcore.service.ranges import RANGE_HEADERS, Served, file_of, file_response
@@ -22,11 +23,13 @@ from mrcore.service.task_messages import AttemptFilter
 from mrcore.storage.job_history.history_files import LOGS, log_name
 from mrcore.storage.job_history.history_reader import StoredJob
 from mrcore.storage.job_history.history_served import RESULT
+from mrcore.storage.outputs.output_stamps import Stamp, stamp_of_file
 
 MANIFEST = "_manifest.json"
 MANIFEST_BYTES_MAX = 64 << 20
 METADATA_FILES = (MANIFEST, "_skipped.jsonl", "_receipt.json", "_removed.jsonl", "_report.json", "_report.html")
 ATTEMPT_LOG_BYTES_MAX = 8 << 20
+STORE_S = 10.0
 _Name = Annotated[str, msgspec.Meta(max_length=200)]
 _TRACES = {"chrome": (JSON, "json"), "otlp": (JSON, "otlp.json"), "perfetto": (BYTES, "pftrace")}
 
@@ -59,25 +62,36 @@ class TraceChoice(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 async def show_output(call: Call) -> Output:
-    """Lists the files of a job that has succeeded, from the manifest in its output."""
-    return _output(call)[1]
+    """Lists the files of a job that has succeeded, from the manifest in its output.
+
+    If the output has since been replaced or changed, the request fails with the problem ``output_replaced``.
+    """
+    return (await _output(call))[1]
 
 
 async def read_output(call: Call) -> Response:
     """Sends a file of a job's output: a part, or its ``_manifest.json``."""
-    (record, output) = _output(call)
+    (record, output) = await _output(call)
     name = call.path["file"]
     part = next((candidate for candidate in output.parts if candidate.file == name), None)
     if part is None and not (output.has_manifest and name in METADATA_FILES):
         raise Refusal(404, "no_part", f"no file {name[:200]} in the output of job {record.id}: list its output")
     fd = _open(call, record, output.path, name if output.has_manifest else "")
+    try:  # check again, because another job may have replaced the output just before the file was opened
+        if output.has_manifest:
+            os.close(open_manifest(call, record, str(output.path)))
+        elif output.path is not None:
+            _check_not_replaced(record, output.path, stamp_of_file(fd))
+    except BaseException:
+        os.close(fd)
+        raise
     stat = os.fstat(fd)
     has_checksum = part is not None and part.xxh3 and part.xxh3.isalnum() and part.bytes == stat.st_size
     tag = f"xxh3:{part.xxh3}" if part and has_checksum else f"{stat.st_ino:x}-{stat.st_mtime_ns:x}-{stat.st_size:x}"
     return file_response(call.request, Served(fd, BYTES, tag, os.path.basename(name)))
 
 
-def _output(call: Call) -> tuple[StoredJob, Output]:
+async def _output(call: Call) -> tuple[StoredJob, Output]:
     """Returns the requested job's record and output listing. Raises Refusal if the output cannot be served."""
     job = call.service.jobs.detail(call.path["id"])
     record = record_of(call)
@@ -89,12 +103,15 @@ def _output(call: Call) -> tuple[StoredJob, Output]:
     if server_kind(path):
         raise Refusal(409, "in_store", f"the output is in a topic or a database: {path}: read it there")
     if path is not None and is_url(path):
+        await _check_object(call, record, path)
         remedy = "read it there with your own credentials, or submit a job that reads it"
         raise Refusal(409, "in_store", f"the output is in a remote store: {path}: {remedy}")
-    is_folder = path is not None and os.path.isdir(call.service.lines.allowed.resolve(path))
-    with open(_open(call, record, path, MANIFEST if is_folder else ""), "rb") as file:
-        if not is_folder:
+    if path is None or not os.path.isdir(call.service.lines.allowed.resolve(path)):
+        with open(_open(call, record, path, ""), "rb") as file:
+            if path is not None:
+                _check_not_replaced(record, path, stamp_of_file(file.fileno()))
             return record, Output(path, [Part(os.path.basename(path or RESULT), os.fstat(file.fileno()).st_size)])
+    with open(open_manifest(call, record, path), "rb") as file:
         try:
             parts = msgspec.json.decode(file.read(MANIFEST_BYTES_MAX), type=_Manifest).parts
         except (msgspec.MsgspecError, ValueError, RecursionError) as error:
@@ -103,6 +120,29 @@ def _output(call: Call) -> tuple[StoredJob, Output]:
             ) from error
     is_listed = _is_inside if job.verb in call.service.settings.grammar.corpus_verbs else _is_part
     return record, Output(path, [part for part in parts if is_listed(part.file)], has_manifest=True)
+
+
+def open_manifest(call: Call, record: StoredJob, folder: str) -> int:
+    """Returns a descriptor of the manifest in a job's output. Raises Refusal if it is gone, or not the job's own."""
+    with open(_open(call, record, folder, MANIFEST), "rb") as file:
+        _check_not_replaced(record, folder, stamp_of_file(file.fileno()))
+        return os.dup(file.fileno())
+
+
+async def _check_object(call: Call, record: StoredJob, url: str) -> None:
+    """Raises Refusal if the store shows that an output was replaced, so that nobody is sent there to read it."""
+    try:
+        allowed_url = call.service.lines.allowed.resolve(url)
+        answer = await call.service.commands.text(allowed_url, seconds=STORE_S, module=store_probe.__name__)
+    except Refusal:  # the service may not use this store, or cannot reach it
+        return
+    if (stamp := msgspec.json.decode(answer, type=Stamp | None)) is not None:
+        _check_not_replaced(record, url, stamp)
+
+
+def _check_not_replaced(record: StoredJob, path: str, current: Stamp) -> None:
+    if is_output_replaced(record, current):
+        raise Refusal(410, "output_replaced", replaced_message(record, path))
 
 
 def _is_inside(name: str) -> bool:

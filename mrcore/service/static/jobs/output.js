@@ -3,8 +3,8 @@
 import { html, useEffect, useState } from "../vendor/htm-preact.js";
 import { useAnswer, usePages } from "../shared/answers.js";
 import { address, request } from "../shared/api.js";
-import { Answered, Card, Empty, Pager, Table } from "../shared/parts.js";
-import { NONE, count, size } from "../shared/words.js";
+import { Answered, Card, Empty, Notice, Pager, Table } from "../shared/parts.js";
+import { NONE, capital, count, size } from "../shared/words.js";
 import { pathOf } from "./states.js";
 
 const LIMIT = 25;
@@ -19,7 +19,8 @@ const hasFiles = (job) => job.state === "succeeded" && Boolean(job.submission ||
 export function Output({ job }) {
   const answer = useAnswer(hasFiles(job) ? pathOf(job, "output") : null);
   return html`
-    ${hasFiles(job)
+    ${answer.error?.code === "output_replaced" ? html`<${Notice} tone="warn">${capital(answer.error.message)}<//>`
+      : hasFiles(job)
       && html`<${Answered} answer=${answer}>${(output) => html`<${Files} job=${job} output=${output} />`}<//>`}
     ${job.started && html`<${Card} title="Trace"><div class="padded row">
       <span class="soft">Each attempt as a span. Perfetto opens the first two, and OTLP is for collectors.</span>
