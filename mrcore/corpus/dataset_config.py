@@ -15,6 +15,8 @@ import re
 
 from xxhash import xxh3_128_hexdigest
 
+from mrcore.formats.discovery.folders import NULL
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -34,18 +36,30 @@ _IN_FILE_NAME = r"(?:^|[-._ 0-9/])(?:{})[-._ 0-9][^/]*$"
 
 def dataset_config(parts: Mapping[str, FolderPart]) -> bytes:
     """Returns the dataset card YAML for an output, given its files by name."""
-    splits = _splits_of(sorted(parts))
+    splits = _splits_of(sorted(parts, key=lambda name: (_is_null_partition(name), name)))
     # The library fails on an empty split and on an empty Parquet file. If all are empty, it is right to fail.
     nonempty = {split: [name for name in names if parts[name].records] for split, names in splits.items()}
     if any(nonempty.values()):
         splits = {split: names for split, names in nonempty.items() if names}
+    splits = dict(sorted(splits.items(), key=lambda split: _is_null_partition(split[1][0])))
     checksums = " ".join([parts[name].check for names in splits.values() for name in names])
     description = f"mrcore output {xxh3_128_hexdigest(checksums.encode())}"
     lines = ["configs:", "- config_name: default", f"  description: {_quoted(description)}", "  data_files:"]
     for split, names in splits.items():
-        paths = ", ".join([_quoted(glob.escape(name)) for name in names])
+        paths = ", ".join([_quoted(_pattern_for(name)) for name in names])
         lines += [f"  - split: {_quoted(split)}", f"    path: [{paths}]"]
     return "\n".join([*lines, ""]).encode()
+
+
+def _is_null_partition(name: str) -> bool:
+    """Whether a file is in a partition of nulls. These go last, because the first file decides the columns' types."""
+    return f"={NULL}/" in name
+
+
+def _pattern_for(name: str) -> str:
+    """Returns the pattern that matches only this file. The library would take ``T10:00.jsonl`` alone for a URL."""
+    may_have_scheme = ":" in name.partition("/")[0]
+    return f"./{glob.escape(name)}" if may_have_scheme else glob.escape(name)
 
 
 def _splits_of(names: Sequence[str]) -> dict[str, list[str]]:

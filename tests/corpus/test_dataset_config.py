@@ -77,6 +77,26 @@ def test_the_splits_are_those_that_the_library_finds_and_no_file_is_left_out(spl
     assert DESCRIPTION.sub("", dataset_config(parts).decode()) == HEAD + wanted
 
 
+def listed_for(*names):
+    parts = {name: FolderPart(b"", "", 1, 9, "0" * 16) for name in names}
+    return [json.loads(paths) for paths in re.findall("path: (.*)", dataset_config(parts).decode())]
+
+
+def test_no_name_looks_like_a_url():
+    assert listed_for("a:[1].jsonl", "b/c:d.jsonl", "e:f/g.jsonl") == [
+        ["./a:[[]1].jsonl", "b/c:d.jsonl", "./e:f/g.jsonl"]
+    ]
+
+
+def test_the_first_file_is_not_in_a_partition_of_nulls():
+    nulls = "lang=__HIVE_DEFAULT_PARTITION__"
+    assert listed_for(f"{nulls}/a.jsonl", "lang=en/a.jsonl") == [["lang=en/a.jsonl", f"{nulls}/a.jsonl"]]
+    assert listed_for(f"{nulls}/train.jsonl", "lang=en/test.jsonl") == [
+        ["lang=en/test.jsonl"],
+        [f"{nulls}/train.jsonl"],
+    ]
+
+
 WRITES = {
     "like": lambda corpus, **options: corpus.dedup().write_like("out", **options),
     "gzip": lambda corpus, **options: corpus.dedup().write_like("out", compression="gzip", **options),
@@ -117,3 +137,22 @@ def test_load_dataset_never_serves_an_earlier_output_from_its_cache():
         os.makedirs("other", exist_ok=True)
         mr.read_jsonl("in").dedup().write_like(output, overwrite=True, executor=INLINE)
         assert load_dataset(output) == [{"text": text}]
+
+
+@pytest.mark.slow
+def test_load_dataset_opens_names_with_colons_and_brackets():
+    names = ["a:[1].jsonl", "crawl-2026-01-01T10:00:00.jsonl", "d:e/f.jsonl"]
+    write_texts({name: [name] for name in names})
+    mr.read_jsonl("in").dedup().write_like("out", executor=INLINE)
+    assert load_dataset("out") == [{"text": name} for name in names]
+
+
+@pytest.mark.slow
+def test_load_dataset_opens_a_partition_of_nulls():
+    Path("in.jsonl").write_text('{"text":"1234","lang":null}\n{"text":"5678"}\n{"text":"bread","lang":"en"}\n')
+    mr.read_jsonl("in.jsonl").dedup().write_like("out", partition_by="lang", executor=INLINE)
+    assert [(row["text"], row["lang"]) for row in load_dataset("out")] == [
+        ("bread", "en"),
+        ("1234", None),
+        ("5678", None),
+    ]
