@@ -9,7 +9,7 @@ passes, and :mod:`mrcore.kernels.corpus` has their native code. Start with ``ste
   ``changed_columns``.
 - Individual steps: ``quality_rules``, ``blocklist``, ``masking``, ``classifier``, ``scoring``, ``rewriting``,
   ``user_models``, ``model_calls``, ``passages``, ``mixing``, ``stats``.
-- File formats: ``lines``, ``tables``, ``dictionaries``, ``native_batches``, ``warc``.
+- File formats: ``lines``, ``repeated_keys``, ``tables``, ``dictionaries``, ``native_batches``, ``warc``.
 - Output: ``output``, ``intermediate``, ``names``, ``pieces``, ``joining``, ``partitioning``, ``dataset_config``.
 - Reports: ``report``, ``attribution``, ``page``.
 - Subpackages: ``extraction`` converts WARC files and whole files to documents; ``tokens`` writes token shards.

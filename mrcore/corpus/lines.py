@@ -41,6 +41,9 @@ FAULTS = {  # (problem, remedy) by mr_document_fault code
 class LineReader:
     """Reads the lines that start within a span of an uncompressed file.
 
+    Args:
+        edit: is called with the lines of each batch before they are parsed, and may overwrite them.
+
     Attributes:
         frame: the number of the input frame (see ``FRAME``) in which all lines of the current batch start.
         lacks_newline: the batch is the file's last line, which has no newline and may be truncated.
@@ -48,8 +51,11 @@ class LineReader:
 
     unit = "line"
 
-    def __init__(self, batch: Documents, fd: int, span: Span, form: RowForm) -> None:
+    def __init__(
+        self, batch: Documents, fd: int, span: Span, form: RowForm, edit: Callable[[memoryview], None] | None = None
+    ) -> None:
         self._batch = batch
+        self._edit = edit
         self._fd = fd
         self._span = span
         self._form = form
@@ -99,6 +105,8 @@ class LineReader:
                 )
                 if batch_end == batch_start:
                     break
+                if self._edit is not None:
+                    self._edit(raw.view[batch_start:batch_end])
                 yield
                 batch_start = batch_end
             progress(min(batch_start, span.stop - base))

@@ -137,6 +137,11 @@ class Scan:
         self.skipped_by_log: collections.Counter[object] = collections.Counter()
         self.counted: list[bytes | None] = []
         self._changes_texts = any(step.rewrites for step in task.job.filters)
+        self._edit_lines: Callable[[memoryview], None] | None = None
+        if self._changes_texts and getattr(form, "keeps_last", False) and not (self.is_reference or task.job.mark):
+            from mrcore.corpus.repeated_keys import erase_earlier_values
+
+            self._edit_lines = functools.partial(erase_earlier_values, field=task.job.changed_field)
         # Lines that need no validation and that no step has edited are hashed where they are.
         self._hashes_lines = (
             isinstance(form, TextLines)
@@ -309,7 +314,7 @@ class Scan:
             self.reader = StoredBatchReader(self, fd)
             return
         if not isinstance(form := self.source.form, Columnar):
-            self.reader = LineReader(self.batch, fd, span, form)
+            self.reader = LineReader(self.batch, fd, span, form, self._edit_lines)
             return
         from mrcore.corpus.tables import Fields, TableReader
 
@@ -555,10 +560,15 @@ class Scan:
         numbers = b"%d %d" % (self._job.shuffle.seed, self.span.document)
         return xxh3_64_intdigest(b"%b %d" % (numbers, epoch) if epoch else numbers)
 
+    @property
+    def _can_refer_to_input(self) -> bool:
+        """Whether a later task can copy the batch's unchanged lines from the input file."""
+        return bool(self.task.arguments.inputs) and not self.reader.lacks_newline and self._edit_lines is None
+
     def scatter(self, epoch: int) -> None:
         """Sends the kept records of the batch to the shuffle partitions."""
         task = self.task
-        file = self.span.document if task.arguments.inputs and not self.reader.lacks_newline else -1
+        file = self.span.document if self._can_refer_to_input else -1
         record_of = self.reader.serializer() if task.arguments.layout else None
         self.batch.scatter(task.writer, FIRST, self.shuffle_salt(epoch), file, record_of)
 
@@ -698,7 +708,7 @@ class Scan:
         Returns the number of lines, or 0 if ranges cannot be used and the caller must write the lines.
         """
         task = self.task
-        if task.piece is None or not task.arguments.inputs or self.reader.lacks_newline:
+        if task.piece is None or not self._can_refer_to_input:
             return 0
         return task.piece.write_ranges(self.batch)
 

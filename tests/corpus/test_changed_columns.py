@@ -129,3 +129,18 @@ def test_the_bytes_do_not_depend_on_the_workers():
         docs.write_like(name, executor=executor, split=split, **options)
     assert parts("one") == [f"id={MASKED} {number}/a.jsonl" for number in range(3)]
     assert (contents("one"), contents("one-report")) == (contents("two"), contents("two-report"))
+
+
+@pytest.mark.parametrize("shuffles", [False, True])
+def test_the_earlier_values_of_a_repeated_key_are_not_copied(shuffles):
+    lines = [
+        '{"é":1, "page":{"body":"ä@mill.test" , "body":"ann@mill.test"},"n":1.10}',
+        '{"page":{"body":"a@mill.test","body":["b@mill.test"]},"page":{"body":"%s"}}' % ("x" * 2000),
+        '{"body":"a","body":"b","page":{"body":"c"}}',
+    ]
+    Path("a.jsonl").write_text("\n".join(lines * 600) + "\n")
+    docs = mr.read_jsonl("a.jsonl", duplicates="last").mask("page.body")
+    (docs.shuffle() if shuffles else docs).write_like("out", split="1M", executor=INLINE)
+    written = b"".join([contents("out")[name] for name in parts()]).decode().replace(" ", "").splitlines()
+    expected = [f'{{"é":1,"page":{{"body":"{MASKED}"}},"n":1.10}}', f'{{"page":{{"body":"{"x" * 2000}"}}}}', lines[2]]
+    assert sorted(written) == sorted(expected * 600)
