@@ -6,6 +6,7 @@ import os
 
 import msgspec
 
+from mrcore.base.shell import quote_option
 from mrcore.corpus.planning import curated
 from mrcore.corpus.steps import Mix, Shuffle, Tokenize, check_choice, count_of, field_of
 from mrcore.corpus.tokens.layouts import DTYPES, LAYOUTS
@@ -100,7 +101,7 @@ def _configured(name: str, vocabulary: Vocabulary, role: str) -> str:
             f"no start token: {shown(name)} does not define one in a {CONFIG}: name it with --bos TOKEN (bos=)"
         )
     likely = next((token for token in _LIKELY_EOS if token in vocabulary.ids), None)
-    option = "--eos TOKEN" if likely is None else f"--eos '{likely}'"
+    option = "--eos TOKEN" if likely is None else quote_option("--eos", likely)
     remedy = f"name it with {option} (eos=), or omit end tokens with --no-eos (eos=False)"
     raise UsageError(f"no end token: {shown(name)} does not define one in a {CONFIG}: {remedy}")
 

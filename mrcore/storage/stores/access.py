@@ -7,13 +7,13 @@ import importlib
 import io
 import os
 import re
-import shlex
 import threading
 import time
 from typing import TypeVar
 
 from mrcore.base.extras import install_advice, install_command
 from mrcore.base.notes import note
+from mrcore.base.shell import quote
 from mrcore.base.urls import StoredObject, is_http, split_url, without_secrets
 from mrcore.errors import (
     ErrorCode,
@@ -233,7 +233,7 @@ def store_argument(url: str) -> str:
         is_plain = isinstance(value, str | int | float) and "," not in str(value) and str(value).isprintable()
         if is_plain and not is_secret_option(name, value) and not name.lower().endswith("access_key_id"):
             words.append(name if value is True and name in settings._fields else f"{name}={value}")
-    return f"--store {shlex.quote(shown(','.join(words)))}"
+    return f"--store {quote(','.join(words))}"
 
 
 def _doctor_command(url: str, *, writes: bool) -> str:
@@ -242,7 +242,7 @@ def _doctor_command(url: str, *, writes: bool) -> str:
     prefix, settings = settings_of(url)
     if writes and len(folder := re.sub(r"(?<=/)(_work/.*|[^/]*)$", "", url)) > len(prefix):
         location = folder
-    command = f"mrcore doctor {shlex.quote(shown(location))}"
+    command = f"mrcore doctor {quote(location)}"
     return f"{command} {store_argument(url)}" if encode_settings(settings) else command
 
 
