@@ -198,7 +198,7 @@ class Bench:
         return usage
 
     def report_of(self, name):
-        return json.loads((self.work / name / "_report.json").read_bytes())
+        return json.loads((self.work / f"{name}.report" / "_report.json").read_bytes())
 
     def printed_by(self, name):
         return json.loads((self.work / f"{name}.out").read_bytes().splitlines()[-1])

@@ -40,7 +40,7 @@ def dedup(python, unit, corpus, scratch, same_output):
     shares = []
 
     def check(folder):
-        report = json.loads((folder / "out/_report.json").read_bytes())
+        report = json.loads((folder / "out.report/_report.json").read_bytes())
         job = json.loads((folder / "stdout").read_bytes())
         shares.append(job["tmp"]["peak"] / text_bytes(corpus))
         if not job["counters"]["documents_changed"]:

@@ -85,8 +85,8 @@ document. NAME may also be a class: each worker creates one instance, and calls 
 Arguments after -- are passed as strings. A class receives them in its constructor, and a function receives them as its
 last arguments.
 
-With -o DIR, each input file becomes one output file. In the same directory, _removed.jsonl lists each change and
-removal, and _report.json has totals.
+With -o DIR, each input file becomes one output file. In the private directory DIR.report, _removed.jsonl lists each
+change and removal, and _report.json has totals.
 """
 _SHARDS = """\
 With -o DIR, the token shards and the reports are written to that directory. Each shard comes with a .csv.gz file that
@@ -384,7 +384,7 @@ def _add_shared(parser: Parser, shared: Shared) -> None:
         )
     if Shared.REPORTS in shared:
         output_group.add_argument(
-            "--report", metavar="PATH", help="a directory or a URL for the reports (default: -o DIR)"
+            "--report", metavar="PATH", help="a directory or a URL for the reports (default: DIR.report)"
         )
         output_group.add_argument("--html", action="store_true", help="add _report.html, with plots and examples")
     if Shared.REPORT_TOKENIZER in shared:
@@ -405,7 +405,7 @@ def _add_shared(parser: Parser, shared: Shared) -> None:
         output_group.add_argument(
             "--single",
             action="store_true",
-            help="write the output as one file; reports are then written only with --report",
+            help="write the output as one file; reports are then written only with --report, --by or --html",
         )
     if Shared.DOCUMENT_OUTPUT in shared:
         add_output_compression(output_group)

@@ -19,8 +19,8 @@ RECORDS_NOTE = """\
 Documents that are not removed or edited are copied unchanged. With -o DIR, each input file becomes one output file with
 the same name and compression.
 
-Two reports are written to the output directory, or to --report DIR: _removed.jsonl gives the reason for each removal,
-and _report.json has totals.
+The report goes to the private directory DIR.report, or to --report PATH: _removed.jsonl gives the reason for each
+removal, and _report.json has totals.
 """
 
 

@@ -65,8 +65,8 @@ def run_verb(command: CorpusCommand, arguments: argparse.Namespace, closed: set[
     report(graph, options, arguments, result)
     if result is not None and not has_output and not arguments.json:
         _print_rows(result)
-    elif result is not None and command.summary is not None and not arguments.quiet:
-        note(_summary(command, arguments, result.counters))
+    elif result is not None and not arguments.quiet and (summary := _summary(command, arguments, result)):
+        note(summary)
     return 0
 
 
@@ -238,9 +238,11 @@ def _print_rows(result: JobResult) -> None:
         write_out("\n".join(table(list(map(shown, rows[0])), cells)))
 
 
-def _summary(command: CorpusCommand, arguments: argparse.Namespace, counters: dict[str, int]) -> str:
-    """Returns the command's summary line, followed by the place of the list of removals if there are any."""
-    assert command.summary is not None
+def _summary(command: CorpusCommand, arguments: argparse.Namespace, result: JobResult) -> str:
+    """Returns the command's summary line, with the place of its report or of its list of removals; or nothing."""
+    if command.summary is None:
+        return result.report and f"the report is in {shown(result.report)}"
+    counters = result.counters
     totals = Totals(
         counters["records_out"],
         counters["documents_removed"],
@@ -251,11 +253,8 @@ def _summary(command: CorpusCommand, arguments: argparse.Namespace, counters: di
     )
     summary = command.summary(totals)
     # A mix leaves out documents by design.
-    if command.has_weights or arguments.mark or not totals.removed + totals.changed:
-        return summary
-    report_directory = arguments.report or (None if arguments.single else arguments.output)
-    return f"{summary}: " + (
-        f"see {shown(os.path.join(report_directory, '_removed.jsonl'))}"
-        if report_directory
-        else "rerun with -o DIR for a list"
-    )
+    lists_removals = not (command.has_weights or arguments.mark) and totals.removed + totals.changed > 0
+    if not result.report:
+        return f"{summary}: rerun with --report DIR for a list" if lists_removals else summary
+    name = "_report.html" if arguments.html else "_removed.jsonl" if lists_removals else "_report.json"
+    return f"{summary}: see {shown(os.path.join(result.report, name))}"

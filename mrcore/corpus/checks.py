@@ -51,10 +51,8 @@ def _check_output(job: CorpusJob, end: steps.Write) -> None:
         )
     if end.has_report_folder and not job.has_reports:
         raise UsageError("a shuffle alone removes nothing, and has no reports: omit report=")
-    if end.html and not (end.writes_reports and job.has_reports):
-        if not job.has_reports:
-            raise UsageError("a shuffle alone removes nothing, and has no reports: omit html=")
-        raise UsageError("the HTML page needs a report directory: write to a directory, or add --report DIR (report=)")
+    if end.html and not job.has_reports:
+        raise UsageError("a shuffle alone removes nothing, and has no reports: omit html=")
     if end.partition_by and job.shuffle:
         problem = "a shuffle writes numbered parts, which cannot be partitioned"
         raise UsageError(f"{problem}: partition first, and shuffle each folder in a job of its own")

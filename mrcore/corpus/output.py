@@ -64,7 +64,6 @@ class Output:
         compressions: the codec of each output file.
         names: the names of the output files. Partitions and token shards are named by the tasks instead.
         job: the job, which the driver replaces once it knows the types of a model's columns.
-        report_sink: the sink for the reports.
         pieces: for each output file, the results of the tasks that wrote a piece of it.
         removals: the tasks' removal lists, unless they write ranges of the final file.
         syncs_files: whether the tasks leave it to the driver to sync their files.
@@ -91,7 +90,6 @@ class Output:
         end = job.end if isinstance(job.end, Write) else Write(single=True)
         self._report = report
         self.is_single = end.single
-        self.report_sink: Any = steps.report_sink or self._sink
         self._has_reports = end.writes_reports and job.has_reports
         self.parts = end.reducers or config.reducers(corpus.text_bytes)
         self.compressions = [job.compression_of(source) for source in inputs]
@@ -135,13 +133,9 @@ class Output:
         ):
             remedy = "to keep it, put it into the records with mrcore convert first"
             note(f"the output lacks the Hive partition column {next(iter(partition_columns))!r}: {remedy}")
-        if end.writes_reports and isinstance(self.report_sink, DirectorySink):
-            reports = [_REMOVED, _REPORT, _CONTAMINATED, _UNCHECKED]
-            self.report_sink.check_free([*reports, _PAGE] if end.html else reports)
+        reports = [_REMOVED, _REPORT, _CONTAMINATED, _UNCHECKED]
+        self._steps.execution.report.check_free([*reports, _PAGE] if end.html else reports)
         if end.single:
-            if end.by and not end.writes_reports:
-                remedy = "write to a directory, or add --report DIR (report=)"
-                note(f"the totals by {end.by!r} are in _report.json, which only an output directory has: {remedy}")
             return [""]
         if not self._sink.is_resumable:
             raise UsageError(
@@ -291,9 +285,9 @@ class Output:
         self._publish(name, path, FolderPart(b"", "", records, file.size, file.check))
 
     def _publish(self, name: str, path: bytes, part: FolderPart, uploaded: int | None = None) -> None:
-        """Passes a finished file to the report sink or the data sink, and counts its records and bytes."""
+        """Passes a finished file to the job's report or to its sink, and counts its records and bytes."""
         is_report = self.is_single or name in REPORTS
-        sink = self.report_sink if is_report and name != DATASET_CONFIG else self._sink
+        sink = self._steps.execution.report if is_report and name != DATASET_CONFIG else self._sink
         sink.take(TaskResult(0, path, 0, part.size, 0, part.records, part.check, folder=name, uploaded=uploaded))
         self._records[name] = part.records
         self._published[name] = part

@@ -82,8 +82,9 @@ class Report:
         """Records how many examples a decontamination step had, found in the corpus, and could not check."""
         self._extra_counts["examples"].update(count=count, found=found, unchecked=unchecked)
         if unchecked:
-            option = "--report DIR" if getattr(self._job.end, "has_report_folder", False) else "-o DIR"
-            note(f"{unchecked:,} of {count:,} examples are too short to be checked: see _unchecked.jsonl in {option}")
+            has_report = getattr(self._job.end, "writes_reports", False)
+            remedy = "see _unchecked.jsonl in the job's report" if has_report else "--report DIR (report=) lists them"
+            note(f"{unchecked:,} of {count:,} examples are too short to be checked: {remedy}")
 
     def counters(self) -> dict[str, int]:
         """Returns the job's counters."""

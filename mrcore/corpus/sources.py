@@ -8,7 +8,7 @@ import re
 from typing import Any
 
 from mrcore.base.notes import note
-from mrcore.base.urls import without_secrets
+from mrcore.base.urls import is_url, without_secrets
 from mrcore.corpus.steps import Extract, Write, name_of
 from mrcore.corpus.warc import WARC_HEAD_BYTES, is_arc, is_warc
 from mrcore.errors import InputError, UsageError, plain_text, shown, suppress_unless_outage
@@ -161,7 +161,7 @@ def note_text_files(paths: Sequence[str | bytes], inputs: Sequence[Input]) -> No
 
 
 def report_sink(path: bytes, target: Target, spelling: Spelling, *, overwrite: bool, resume: bool) -> Sink:
-    """Returns the sink for the reports of a job that writes its records to ``target``.
+    """Returns the sink for the report directory that the user has named, of a job that writes to ``target``.
 
     ``spelling.output`` is the name of the report option, for error messages.
 
@@ -169,11 +169,13 @@ def report_sink(path: bytes, target: Target, spelling: Spelling, *, overwrite: b
         UsageError: the path cannot be a directory.
     """
     from mrcore.runtime.sinks.names import parts_sink
+    from mrcore.runtime.sinks.report import ReportSink
 
     if path in (b"", b"-") or dataset_of(path) is not None:
         remedy = f"name a directory or a URL with {spelling.output}"
         raise UsageError(f"the reports are several files, which cannot go to {shown(path)!r}: {remedy}")
-    sink = parts_sink(path, overwrite=overwrite, resume=resume, spelling=spelling)
+    sink = (parts_sink if is_url(path) else ReportSink)(path, overwrite=overwrite, resume=resume, spelling=spelling)
+    sink.is_report = True
     # A job that writes one file or pipe cannot be resumed, so it must not leave its work among the reports.
     sink.is_resumable = bool(target.path) and not target.single
     return sink

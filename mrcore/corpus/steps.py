@@ -490,7 +490,7 @@ class Write(Step, frozen=True, tag="write_like"):
         compression: the output codec, or None to use each input's codec.
         is_stored: a later stage reads the files, so their names only have to preserve order and Hive partitions.
         named_format: the format implied by the name of a single output file.
-        has_report_folder: the reports go to a separate sink.
+        has_report_folder: the user has named the directory of the reports.
         html: the reports include an HTML page.
         tokenizer: the tokenizer for the HTML page's token counts. If empty, the mix's tokenizer is used, if any.
         tokenizer_bytes: the memory that the tokenizer needs.
@@ -515,8 +515,8 @@ class Write(Step, frozen=True, tag="write_like"):
 
     @property
     def writes_reports(self) -> bool:
-        """Whether the job has a directory to write reports to."""
-        return self.has_report_folder or not (self.single or self.is_stored)
+        """Whether the job writes reports. With a single output it does so only if the user has asked for one."""
+        return not self.is_stored and (not self.single or self.has_report_folder or self.html or bool(self.by))
 
 
 class Tokenize(Write, frozen=True, tag="write_tokens"):

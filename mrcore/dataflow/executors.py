@@ -67,8 +67,8 @@ class Local(NamedTuple):
             there is no timeout.
         resources: what each task needs, such as ``{"memory": "2GiB", "cpu": 1}``. Only as many tasks run at a time as
             fit.
-        skipped: the dead-letter file for skipped records, as JSON lines. They are always also available in
-            ``_skipped.jsonl`` of an output directory, and in the result's ``skipped`` attribute.
+        skipped: the dead-letter file for skipped records, as JSON lines. They are always also in the result's
+            ``skipped`` attribute, and for an output directory ``DIR`` in ``DIR.report/_skipped.jsonl``.
         env: environment variables for the job's functions: a dict, or a list of names whose values are taken from this
             process. Values may be secrets: mrcore never displays them.
         files: paths of data files that every worker gets, up to 50 MiB together; see :func:`mrcore.data_file`.

@@ -40,6 +40,7 @@ from mrcore.plan.physical.scans import Files, Stored, Text
 from mrcore.plan.physical.sizing import LEGACY, size_for_cluster, size_graph
 from mrcore.runtime.job_control import JobControl
 from mrcore.runtime.job_scope import JobScope
+from mrcore.runtime.reports import find_report
 from mrcore.runtime.results import Clock, JobResult, JobResults, readers_of
 from mrcore.runtime.sinks.group import SinkGroup, resumable
 from mrcore.runtime.sinks.needs import with_needs_of
@@ -95,8 +96,8 @@ def run_ends(
     work file remains, except the files that a later run needs to resume the job.
 
     Args:
-        sinks: one sink per end, optionally followed by a sink for the reports of a corpus job, which is committed with
-            the others.
+        sinks: one sink per end, optionally followed by the sink of a report directory that the user has named, which is
+            committed with the others.
 
     Raises:
         MrcoreError: the job failed. The subclass identifies the cause.
@@ -206,8 +207,7 @@ def _run_job_once(
         from mrcore.runtime.finished import find_finished
 
         if (finished := find_finished(group, identity, options.tmp, graph)) is not None:
-            ends = len(graph.ends)
-            return _results_of_finished_job(graph, options, sizing, finished[:ends], sinks[:ends], control, clock)
+            return _results_of_finished_job(graph, options, sizing, finished[: len(graph.ends)], group, control, clock)
     if word_inputs := _word_inputs(graph, sizing):
         from mrcore.formats.json import json_words
 
@@ -261,9 +261,10 @@ def _run_job_once(
         ]
         skipped = skipped_of(steps.counters.left_out, counters[0].get("records_skipped", 0))
         refusals = _share_refusals(sinks, options, skipped)
+        execution.report.publish(descriptions[0], skipped)
         if records_commit:
             record_commit(steps, descriptions, counters, skipped)
-        if steps.report_sink is None:
+        if group.report is None:
             outputs = execution.commit(descriptions, counters, skipped)
         else:  # the reports get the same description and counters as the main output
             outputs = execution.commit(descriptions * 2, counters * 2, skipped)[:1]
@@ -299,6 +300,7 @@ def _run_job_once(
             elements=delivery.elements,
             number=delivery.number,
             skipped=skipped.rows,
+            report=os.fsdecode(execution.report.path),
         )
         results.append(result)
     return JobResults(results)
@@ -462,22 +464,24 @@ def _results_of_finished_job(
     options: Options,
     sizing: Sizing,
     finished: Sequence[Finished | None],
-    sinks: Sequence[Sink | None],
+    group: SinkGroup,
     control: JobControl,
     clock: Clock,
 ) -> JobResults:
     """Returns the results of a job that an earlier run completed, recomputing those not stored in a directory."""
     clock.lap("plan")
+    sinks = group.sinks[: len(graph.ends)]
     missing_ends = [end for end, output in zip(graph.ends, finished, strict=True) if output is None]
     missing_sinks = [sink for sink, output in zip(sinks, finished, strict=True) if output is None]
     recomputed: list[JobResult] = []
     if missing_ends:
         recomputed = list(_run_job_once(graph.only(missing_ends), options, missing_sinks, control, None, Snapshots()))
     results: list[JobResult] = []
-    for end, output in zip(graph.ends, finished, strict=True):
-        if output is None:
+    for end, sink, output in zip(graph.ends, sinks, finished, strict=True):
+        if sink is None or output is None:
             results.append(recomputed.pop(0))
             continue
+        report = find_report(sink, group.report, output.counters)
         result = JobResult(
             tuple(os.path.join(os.fsdecode(output.path), part.file) for part in output.parts),
             output.counters,
@@ -486,7 +490,8 @@ def _results_of_finished_job(
             sizing,
             readers_of(graph.stages[end], [part.types for part in output.parts]),
             was_complete=True,
-            skipped=read_skipped(output.path),
+            skipped=read_skipped(report or output.path),
+            report=os.fsdecode(report),
         )
         results.append(result)
     return JobResults(results)

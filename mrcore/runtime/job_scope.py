@@ -35,6 +35,7 @@ from mrcore.plan.options import ClusterPlace, EnginePlace
 from mrcore.resources import make_stack
 from mrcore.runtime.consumed_input import consume_standard_input
 from mrcore.runtime.finished_tasks import FinishedTasks
+from mrcore.runtime.reports import JobReport
 from mrcore.runtime.sinks.group import resumable
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.runtime.trace.context import is_collector_configured
@@ -90,6 +91,7 @@ class JobScope:
 
     Attributes:
         work: the work directory.
+        report: collects and publishes the job's report.
         disk: the disk budget for intermediate files.
         tmp: the directory for files that cannot be placed in the work directory.
         has_whole_parts: each part file is written by a single task, rather than joined from the outputs of several.
@@ -140,6 +142,7 @@ class JobScope:
         self._kept_fields: dict[str, object] = {}  # for the history: where a failed job has kept its work
         self._proofs: list[object] = []  # the coordinators' signed receipts for the job's steps
         self._replaced_job_name = ""  # the name of the cluster job whose work directory this run has replaced
+        self.report = JobReport(sinks, inputs, self._record_folder)
         self.work: WorkDir
         self.disk: DiskBudget
 
@@ -242,6 +245,7 @@ class JobScope:
                 self._note_discarded_work()
                 self._durable = sinks.resumed  # an error before this run begins must not remove the earlier work
             stack.push(self._keep_work)
+            stack.enter_context(self.report)  # undoing it moves its files back into the work directory
             if sinks.is_resumable:  # before tasks run: functions in this process may change their globals
                 self._identity = self._make_identity()
                 self.control.add(self._finished_tasks.read)
@@ -605,6 +609,11 @@ class JobScope:
             self.control.log_file = self._record.log_file
         self._start_event_writer()
 
+    def _record_folder(self) -> bytes | None:
+        """Returns the directory of the job's history record, which a job without workers gets only now."""
+        self.begin_record(0)
+        return None if self._record is None else self._record.folder
+
     def _start_event_writer(self) -> Trace | None:
         """Starts writing the job's events if it has a history record or a trace collector is configured.
 
@@ -647,7 +656,7 @@ class JobScope:
     def commit(
         self, jobs: Sequence[Mapping[str, object]], counters: Sequence[Mapping[str, int]], skipped: Skipped
     ) -> list[tuple[bytes, ...]]:
-        """Commits all sinks, and returns the output paths of each.
+        """Commits all sinks, and returns the output paths of each. Publish :attr:`report` first.
 
         Args:
             jobs: the job description for each sink's manifest.
@@ -660,6 +669,7 @@ class JobScope:
         outputs = self._sinks.commit(
             jobs, [self._sealed_identity(result_counters) for result_counters in counters], skipped
         )
+        self.report.settle()
         if self._proofs:
             from mrcore.distributed.pbft.receipts import write_receipts
 
@@ -694,6 +704,9 @@ class JobScope:
             extra_fields = stamp_fields(None if self._sinks.main is None else self._sinks.main.path)
             if translation:
                 extra_fields["translation"] = dict(translation)
+            if report := self.report.path:
+                extra_fields["report"] = report if is_url(report) else os.path.realpath(report)
+                extra_fields["report_stamp"] = stamp_fields(report).get("output_stamp")
             self._record.end("succeeded", "", counters=dict(counters), **extra_fields)
 
     def _history_fields(self, workers: int) -> dict[str, object]:

@@ -79,15 +79,16 @@ def history_fields(scope: JobScope, sinks: SinkGroup, cluster: ClusterPlace | En
 def sinks_with_work_of(job_id: str, outputs: Sequence[str]) -> list[ResumableSink]:
     """Returns a sink for each output that still holds a failed job's work, which no later run has taken over."""
     from mrcore.runtime.sinks.directory import DirectorySink
+    from mrcore.runtime.sinks.report import ReportSink
     from mrcore.runtime.sinks.store import StoreSink
 
-    sinks: list[ResumableSink] = [
-        StoreSink(output, overwrite=True, resume=False, spelling=COMMAND)
-        if is_url(output)
-        else DirectorySink(os.fsencode(output), overwrite=True)
-        for output in outputs
-    ]
-    return [sink for sink in sinks if sink.failed_job() == job_id]
+    def sink_of(output: str) -> ResumableSink:
+        if is_url(output):
+            return StoreSink(output, overwrite=True, resume=False, spelling=COMMAND)
+        report = ReportSink(os.fsencode(output), overwrite=True)
+        return report if report.holds_report() else DirectorySink(report.path, overwrite=True)
+
+    return [sink for sink in map(sink_of, outputs) if sink.failed_job() == job_id]
 
 
 def remove_kept(sink: ResumableSink, tmp: bytes) -> None:

@@ -35,6 +35,7 @@ class PendingCommit(msgspec.Struct, frozen=True, array_like=True):
     counters: list[dict[str, int]]
     types: list[list[tuple[str | None, ...]]]
     skipped: tuple[int, tuple[dict[str, Any], ...]]
+    report: str = ""  # the directory of the report, on the machine that has begun the commit
 
 
 def record_commit(
@@ -50,7 +51,8 @@ def record_commit(
         ]
         for sink in steps.execution.stores
     }
-    pending = PendingCommit(parts, jobs, counters, [delivery.types for delivery in steps.deliveries.values()], skipped)
+    types = [delivery.types for delivery in steps.deliveries.values()]
+    pending = PendingCommit(parts, jobs, counters, types, skipped, os.fsdecode(steps.execution.report.path))
     journal.append(Batch(commit=json.dumps(msgspec.structs.astuple(pending)).encode()))
     journal.flush()
     steps.execution.leave_engine()
@@ -80,8 +82,12 @@ def finish_commit(steps: StageSteps, pending: PendingCommit) -> JobResults:
             for task, url, size, records, check, folder, types in pending.parts[sink.upload]
         ]
     skipped = Skipped(*pending.skipped)
+    if os.path.isdir(pending.report):
+        scope.report.path = os.fsencode(pending.report)
+    else:
+        scope.report.publish(pending.jobs[0], skipped)
     # With a report sink, the single result has two sinks, and each needs the description and the counters.
-    repeats = 1 if steps.report_sink is None else 2
+    repeats = len(scope.stores) // len(pending.jobs)
     outputs = scope.commit(pending.jobs * repeats, pending.counters * repeats, skipped)
     totals = {name: sum(counters[name] for counters in pending.counters) for name in ("records_out", "bytes_out")}
     scope.done(pending.counters[0] | totals)
@@ -96,6 +102,7 @@ def finish_commit(steps: StageSteps, pending: PendingCommit) -> JobResults:
             readers_of(steps.graph.stages[end], types or [()] * len(paths))[: len(paths)],
             scope.id,
             skipped=skipped.rows,
+            report=os.fsdecode(scope.report.path),
         )
         for end, paths, counters, types in zip(steps.graph.ends, outputs, pending.counters, pending.types, strict=False)
     )

@@ -57,6 +57,9 @@ class JobResult(NamedTuple):
         skipped: the rows and records that ``skip_bad`` skipped, each as a dict of ``file``, ``row`` or ``line``,
             ``byte``, ``column``, ``reason`` and ``text``. If there are very many, only the first are listed. For a
             message from a source such as Kafka, the position is given by ``source``, ``partition`` and ``offset``.
+        report: the private directory with the job's list of skipped rows, and with the lists and totals of a corpus
+            job; empty if it has none. By default that is ``OUT.report`` beside the output, or a directory in the job's
+            history record if the output is in an object store.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")
@@ -76,6 +79,7 @@ class JobResult(NamedTuple):
     elements: list[Any] | None = None
     number: int | None = None
     skipped: tuple[dict[str, Any], ...] = ()
+    report: str = ""
 
     def __repr__(self) -> str:
         """Returns a one-line summary, suitable for a notebook."""

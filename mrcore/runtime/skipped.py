@@ -64,7 +64,7 @@ def skipped_of(reports: Iterable[SkipReport], count: int) -> Skipped:
 
 
 def read_skipped(directory: bytes) -> tuple[dict[str, Any], ...]:
-    """Returns the skipped rows that are recorded in a job's output directory."""
+    """Returns the skipped rows that a report directory lists."""
     import json
 
     with local_copy(os.path.join(directory, OUTPUT_SKIPPED)) as path:

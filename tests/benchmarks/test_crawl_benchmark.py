@@ -80,7 +80,7 @@ def test_crawl_benchmarks_with_models_run(bench, capsys):
         assert detail in printed
     job = Path(bench.__file__).with_name("crawl_job.py")
     subprocess.run([sys.executable, "-P", job, "crawl/wet", "shards", "model.bin", "tokenizer", "1"], check=True)
-    assert json.loads(Path("shards/_report.json").read_text())["input"]["documents"] == 30
+    assert json.loads(Path("shards.report/_report.json").read_text())["input"]["documents"] == 30
 
 
 def test_a_peer_that_does_less_is_a_failure(bench, monkeypatch, capsys):

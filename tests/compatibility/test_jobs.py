@@ -130,7 +130,8 @@ def test_outputs_of_corpus_jobs_read_back_without_their_reports(release, shell):
     for name in ("dedup", "decontaminate"):
         before = json.loads((folder / name / "_report.json").read_text())
         assert shell.run(*cases.NEWER_OUTPUTS[name].split(), "-o", name, "--overwrite").status == 0
-        today = json.loads((folder / name / "_report.json").read_text())
+        today = json.loads((folder / f"{name}.report" / "_report.json").read_text())
+        assert not list((folder / name).glob("_re*")), "the earlier release's reports are replaced too"
         assert before.pop("job").keys() <= today["job"].keys()
         del before["version"]
         assert before == {key: today[key] for key in before}
@@ -377,10 +378,13 @@ def resume_and_check_reuse(release, name, shell):
 
 
 def check_equal_to_fresh_run(shell, name):
-    resumed = files_of(shell.folder / name)
+    def output_and_report():
+        return files_of(shell.folder / f"{name}.report") | files_of(shell.folder / name)
+
+    resumed = output_and_report()
     shutil.rmtree(shell.folder / name)
     assert resume(shell, name, "-j", "0").status == 0
-    fresh = files_of(shell.folder / name)
+    fresh = output_and_report()
     if name.startswith("skipped-in-"):  # the tasks that 0.12.0 finished did not record their exceptions
         for files in resumed, fresh:
             listed = files[Path("_skipped.jsonl")]
@@ -388,7 +392,6 @@ def check_equal_to_fresh_run(shell, name):
     if name in ("mask", "quality"):  # the tasks that 0.12.0 finished did not measure the text that remains
         for files in resumed, fresh:
             files[Path("_report.json")] = json.loads(files[Path("_report.json")]) | {"remaining_text": None}
-            files[Path("_manifest.json")] = json.loads(files[Path("_manifest.json")]) | {"reports": None}
     assert resumed == fresh
 
 
@@ -440,7 +443,7 @@ def test_a_resumed_chain_of_corpus_steps_keeps_the_texts_and_removals_of_its_ear
     texts["fourth"] = "The last post."
     documents = mr.read_jsonl(shell.folder / name).collect(mr.Inline())
     assert documents == [{"id": post, "text": text, "length": len(text)} for post, text in texts.items()]
-    listed = map(json.loads, (shell.folder / name / "_removed.jsonl").read_text().splitlines())
+    listed = map(json.loads, (shell.folder / f"{name}.report" / "_removed.jsonl").read_text().splitlines())
     assert [(entry["id"], entry["rule"], entry.get("partial", False)) for entry in listed] == [
         ("banner", "rewrite", False),
         ("second", "rewrite", True),
@@ -459,7 +462,7 @@ def test_records_that_were_skipped_before_the_interruption_count_once(release, n
     assert journal_text(unpack(release, "interrupted", copy, name)).count("RecordSkipped(") == skipped_before
     resume_and_check_reuse(release, name, shell)
     assert sorted(mr.read_text(shell.folder / name).collect(mr.Inline())) == [b"a\t1111", b"b\t2222"]
-    listed = map(json.loads, (shell.folder / name / "_skipped.jsonl").read_text().splitlines())
+    listed = map(json.loads, (shell.folder / f"{name}.report" / "_skipped.jsonl").read_text().splitlines())
     assert [(entry["file"], entry["byte"]) for entry in listed] == [
         (f"readings/{number}.txt", cases.READINGS[number].index(line))
         for number, line in [(0, "b one"), (2, "b two"), (2, "nothing"), (3, "b three")]

@@ -51,14 +51,14 @@ def test_dedup_of_random_bytes_is_the_same_for_any_workers(shell, options):
 def test_the_reports_count_and_quote_invalid_lines(shell):
     assert shell.run("dedup", "--html", "-o", "out", "words.txt").status == 0
     assert Path("out/words.txt").read_bytes() == text_of(UNIQUE)
-    assert [json.loads(line)["row"] for line in Path("out/_removed.jsonl").read_text().splitlines()] == [
+    assert [json.loads(line)["row"] for line in Path("out.report/_removed.jsonl").read_text().splitlines()] == [
         4,
         5,
         10,
         11,
         12,
     ]
-    assert ">\ufffd </p>" in Path("out/_report.html").read_text()
+    assert ">\ufffd </p>" in Path("out.report/_report.html").read_text()
 
 
 def test_reference_lines_may_hold_any_bytes(shell):

@@ -47,7 +47,7 @@ def test_new_steps_run_as_methods_in_a_chain(write, reader):
 def test_a_new_row_of_the_table_is_a_command():
     write_corpus("in", TEXTS, files=1)
     done = run_command("max-words --limit 3 -j 0 -o out/ in")
-    assert "2 of 6 documents removed: see out/_removed.jsonl" in done.stderr
+    assert "2 of 6 documents removed: see out.report/_removed.jsonl" in done.stderr
     assert [row["id"] for row in rows_in("out")] == [0, 2, 3, 5]
     assert [(entry["id"], entry["rule"], entry["value"], entry["limit"]) for entry in listed("out")] == [
         (1, "too_long", 4, 3),

@@ -2,10 +2,9 @@
 
 import html.parser
 import os
-from pathlib import Path
 
 import pytest
-from corpus_reference import contents, write_corpus
+from corpus_reference import contents, report_file, write_corpus
 from crawl_reference import prose, write_model, write_tokenizer
 
 import mrcore as mr
@@ -21,7 +20,7 @@ class Page(html.parser.HTMLParser):
         self.rows = []
         self.texts = []
         self._is_in_cell = False
-        self.feed(Path(folder, "_report.html").read_text())
+        self.feed(report_file(folder, "_report.html").read_text())
 
     def handle_starttag(self, tag, attributes):
         self.tags.add(tag)
@@ -88,10 +87,10 @@ def test_documents_stay_text(shell):
 def test_examples_are_masked_if_the_chain_masks():
     docs = mr.read_jsonl(write_corpus("in", ["ask ann@site.de"] * 3)).dedup().mask()
     docs.write_like("out", html=True, executor=mr.Inline())
-    assert "ask email@example.com" in Page("out").texts and b"ann@" not in contents("out")["_report.html"]
+    assert "ask email@example.com" in Page("out").texts and b"ann@" not in contents("out")["report/_report.html"]
 
 
-def test_the_page_needs_a_place(shell):
+def test_the_page_of_a_single_output_goes_beside_it_or_to_a_named_place(shell):
     write_corpus("in", ["a"] * 3)
-    assert shell.run("dedup", "in", "--html").failed(2, "--report DIR")
+    assert b"see one.jsonl.report/_report.html" in shell.run("dedup", "in", "--html", "-o", "one.jsonl").err
     assert shell.run("dedup", "in", "--html", "--report", "why").status == 0 and os.path.exists("why/_report.html")

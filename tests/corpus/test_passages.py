@@ -116,7 +116,7 @@ def test_passages_in_a_chain_see_only_the_texts_of_the_earlier_steps():
     job = documents.quality([], min_words=60).dedup().dedup(of="substrings").dedup(of="sentences").mask()
     job.write_like("out/", workers=2, html=True)
     assert [row["text"] for row in rows_in("out")] == expected_pages()
-    page = html.unescape(Path("out/_report.html").read_text())
+    page = html.unescape(Path("out.report/_report.html").read_text())
     examples = page.partition("<b>duplicate_substrings</b>")[2]
     assert re.findall('<p dir="auto">(.*?)</p>', examples) == [FOOTER] * 3
     assert examples.count('"kept":{"file":"0000.jsonl","row":2,') == 3

@@ -134,7 +134,7 @@ def test_shards_have_the_new_texts_and_the_old_places(here):
     docs.write_tokens("out", write_tokenizer(), html=True, executor=INLINE)
     assert texts_in("out") == ["A", "B"] and (here / "log").read_text() == "acAb"
     assert [document[1:] for document in shards_in("out")[0]] == [("0", "0000.jsonl", 1), ("4", "0000.jsonl", 5)]
-    assert "2. rewrite" in (here / "out/_report.html").read_text()
+    assert "2. rewrite" in (here / "out.report/_report.html").read_text()
 
 
 def test_rewrite_accepts_columns_arguments_and_nested_fields(shell):

@@ -154,5 +154,5 @@ def test_lost_files_that_only_the_context_names_are_made_again(cluster, tmp_path
     there = mr.Cluster(cluster.server.addresses[0], token_file=tmp_path / "token")
     JOBS["dedup"](folder, tmp_path / "there", {"split": "file", "executor": there})
     assert len(lost) > ITEMS_MAX
-    for name in (*os.listdir(folder), "_removed.jsonl"):
-        assert (tmp_path / "there" / name).read_bytes() == (tmp_path / "here" / name).read_bytes()
+    for name in (*[f"/{name}" for name in os.listdir(folder)], ".report/_removed.jsonl"):
+        assert (tmp_path / f"there{name}").read_bytes() == (tmp_path / f"here{name}").read_bytes()

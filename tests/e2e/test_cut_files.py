@@ -42,7 +42,7 @@ def test_a_truncation_is_reported_once_per_file(shell, form):
     for number, way in enumerate([("-j", "0"), ("-j", "2", "--split", "50KB")]):
         done = shell.run(*WHAT, *way, "--skip-bad", "1", "-o", f"out{number}", f"a.{form}.gz")
         assert (done.status, done.err.count(b"1 record was skipped")) == (0, 1)
-        (found,) = map(json.loads, (shell.folder / f"out{number}" / "_skipped.jsonl").read_bytes().splitlines())
+        (found,) = map(json.loads, (shell.folder / f"out{number}.report" / "_skipped.jsonl").read_bytes().splitlines())
         assert (found["byte"], found["reason"]) == (len(text), REASON)
         parts = [path.read_bytes() for path in sorted((shell.folder / f"out{number}").glob("part-*"))]
         assert b"".join(parts).split()[-3:] == [b"0,13334", b"1,13333", b"2,13333"]

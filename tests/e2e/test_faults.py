@@ -60,10 +60,10 @@ def expected(leave_out=()):
     return sorted(b"%s\t%d" % pair for pair in sums.items())
 
 
-def lines(shell, *others):
+def lines(shell):
     found = [(shell.folder / "out" / f"part-{part:05d}").read_bytes() for part in range(2)]
     parts = ["part-00000", "part-00001"]
-    assert sorted(os.listdir(shell.folder / "out")) == ["_SUCCESS", "_identity", "_manifest.json", *others, *parts]
+    assert sorted(os.listdir(shell.folder / "out")) == ["_SUCCESS", "_identity", "_manifest.json", *parts]
     return sorted(b"".join(found).splitlines())
 
 
@@ -130,7 +130,8 @@ def test_as_many_bad_records_as_allowed_are_left_out(shell):
     write_job(shell, {BAD: "raise ValueError('bad')", ELSEWHERE[0]: "os._exit(5)"})
     done = shell.run(*ARGS, "-o", "out", "--skip-bad", "2", "--json")
     assert done.status == 0, done
-    assert lines(shell, "_skipped.jsonl") == expected([BAD, ELSEWHERE[0]])
+    assert lines(shell) == expected([BAD, ELSEWHERE[0]])
+    assert (shell.folder / "out.report/_skipped.jsonl").read_bytes().count(b"\n") == 2
     assert json.loads(done.out)["counters"]["lines"] == RECORDS - 2
 
 

@@ -57,9 +57,9 @@ def test_the_list_says_what_errors_would_say(shell):
         done = shell.run(*WHAT, *way, "--skip-bad", "6", "-o", f"out{number}", "x.csv")
         assert (done.status, done.out) == (0, b"")
         (note,) = done.err.decode().splitlines()
-        assert " 6 records" in note and f"out{number}/_skipped.jsonl" in note
+        assert " 6 records" in note and f"out{number}.report/_skipped.jsonl" in note
         folder = shell.folder / f"out{number}"
-        assert listed(folder / "_skipped.jsonl") == wanted
+        assert listed(folder.with_suffix(".report") / "_skipped.jsonl") == wanted
         assert json.loads((folder / "_manifest.json").read_bytes())["skipped"] == 6
         assert shell.run("inspect", f"out{number}").status == 0
         assert shell.run("wordcount", f"out{number}").out.count(b"\n") == 2  # the list is no input
@@ -69,7 +69,7 @@ def test_the_list_says_what_errors_would_say(shell):
     assert shell.run(*resume, "5").failed(4, "cannot resume: out0: --skip-bad is 5, was 6")
     shell.write("sound.csv", b"k,v\n1,2\n")
     assert shell.run(*WHAT, "--overwrite", "-o", "out0", "sound.csv").status == 0
-    assert not (shell.folder / "out0" / "_skipped.jsonl").exists()
+    assert not (shell.folder / "out0.report").exists()
 
 
 @pytest.mark.sampled(3)
@@ -158,7 +158,7 @@ def test_of_very_many_rows_the_first_are_listed(shell):
     for number, way in enumerate(WAYS):
         done = shell.run(*WHAT, *way, "--skip-bad", "5000", "-o", f"out{number}", "x.csv")
         assert done.err.startswith(b"mrcore: 2,000 records were skipped")
-        found.add((shell.folder / f"out{number}" / "_skipped.jsonl").read_bytes())
+        found.add((shell.folder / f"out{number}.report" / "_skipped.jsonl").read_bytes())
         assert json.loads((shell.folder / f"out{number}" / "_manifest.json").read_bytes())["skipped"] == 2000
     (lines,) = found
     assert 300 < lines.count(b"\n") < 600

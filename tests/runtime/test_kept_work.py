@@ -322,7 +322,7 @@ def test_a_job_goes_on_skipping_with_the_bytes_of_an_undisturbed_run(shell, word
     assert (b"because skipping rows needs another plan" not in resumed.err) == keeps_tasks
     assert shell.run(*command, "-o", "undisturbed/", "--skip-bad", "1").status == 0
     assert files_of(shell.folder / "out") == files_of(shell.folder / "undisturbed")
-    assert re.search(rb'"(row|line)": 60\d{3}', files_of(shell.folder / "out")["_skipped.jsonl"])
+    assert re.search(rb'"(row|line)": 60\d{3}', files_of(shell.folder / "out.report")["_skipped.jsonl"])
 
 
 def test_a_job_goes_on_with_a_higher_limit_on_temporary_files(shell):

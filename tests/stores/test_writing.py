@@ -83,7 +83,7 @@ def test_partition_values_that_need_escapes_are_written_as_locally(sh, server):
 )
 def test_other_kinds_of_results_match_their_local_output(sh, server, words):
     sh.write("empty", b""), sh.write("header.csv", b"k,n\n"), sh.write("bad.csv", rows(50) + b"a,1,2\n")
-    assert ("_skipped.jsonl" in same_output(sh, server, *words)) == ("bad.csv" in words)
+    assert (b'"skipped": 1' in same_output(sh, server, *words)["_manifest.json"]) == ("bad.csv" in words)
 
 
 @on_minio_and_soak

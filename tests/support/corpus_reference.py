@@ -202,8 +202,13 @@ def write_corpus(folder, texts, files=3, **columns):
     return folder
 
 
+def report_file(folder, name):
+    """Returns the path of a file in a report, given the report's directory or the output that it is beside."""
+    return Path(folder if Path(folder, "_mrcore_report").exists() else f"{Path(folder)}.report", name)
+
+
 def listed(folder, name="_removed.jsonl"):
-    return list(map(json.loads, Path(folder, name).read_bytes().splitlines()))
+    return list(map(json.loads, report_file(folder, name).read_bytes().splitlines()))
 
 
 def causes(folder):
@@ -211,9 +216,11 @@ def causes(folder):
 
 
 def report(folder):
-    return json.loads(Path(folder, "_report.json").read_bytes())
+    return json.loads(report_file(folder, "_report.json").read_bytes())
 
 
 def contents(folder):
-    files = [path for path in Path(folder).rglob("*") if path.is_file() and path.name != "_identity"]
-    return {path.relative_to(folder).as_posix(): path.read_bytes() for path in files}
+    """Returns the files of an output by name, and those of the report beside it as ``report/NAME``."""
+    files = {path.relative_to(folder).as_posix(): path for path in Path(folder).rglob("*") if path.is_file()}
+    files |= {f"report/{path.name}": path for path in Path(f"{Path(folder)}.report").glob("*")}
+    return {name: path.read_bytes() for name, path in files.items() if path.name != "_identity"}

@@ -210,7 +210,7 @@ def add_execution(parser: Parser, *, may_skip: bool = True) -> None:
             help="skip up to N malformed or failing records; a count or a percentage",
         )
         faults.add_argument(
-            "--skipped", metavar="FILE", help="list of skipped records (default: _skipped.jsonl in -o DIR)"
+            "--skipped", metavar="FILE", help="list of skipped records (default: DIR.report/_skipped.jsonl)"
         )
     faults.add_argument(
         "--speculation",

@@ -27,6 +27,9 @@ if TYPE_CHECKING:
         @property
         def used(self) -> Mapping[str, int]: ...
 
+        @property
+        def report(self) -> str: ...
+
     R = TypeVar("R", bound=FinishedJob)
 
 LONG_JOB_S = 2.0  # a summary line is printed after a job that takes longer than this
@@ -72,17 +75,17 @@ def run_in_foreground(
         write_note(closing_line(arguments.output, result.counters, seconds) + remark)
     if (skipped := result.counters.get("records_skipped", 0)) and not arguments.quiet:
         subject = "1 record was" if skipped == 1 else f"{skipped:,} records were"
-        write_note(f"mrcore: {subject} skipped: {_skipped_records_hint(arguments)}")
+        write_note(f"mrcore: {subject} skipped: {_skipped_records_hint(arguments, result.report)}")
     return result
 
 
-def _skipped_records_hint(arguments: argparse.Namespace) -> str:
+def _skipped_records_hint(arguments: argparse.Namespace, report: str) -> str:
     """Returns a hint on where to find the list of skipped records."""
     if arguments.skipped is not None:
         return f"see {shown(arguments.skipped)}"
-    if arguments.output is None or getattr(arguments, "single", True):
+    if not report:
         return "rerun with --skipped FILE for a list"
-    return f"see {shown(os.path.join(arguments.output, '_skipped.jsonl'))}"
+    return f"see {shown(os.path.join(report, '_skipped.jsonl'))}"
 
 
 def _shows_progress(arguments: argparse.Namespace, *, reads_terminal: bool) -> bool:

@@ -490,7 +490,9 @@ class CorpusMethods:
     ) -> JobResult:
         """Copies the kept records unchanged. Each input file gives an output file of the same name and compression.
 
-        ``_removed.jsonl`` lists each removal with its reason, and ``_report.json`` has the totals.
+        The report goes to a private directory beside the output, such as ``clean.report/``, because it quotes the
+        input. There, ``_removed.jsonl`` lists each removal with its reason, and ``_report.json`` has the totals. The
+        result's ``report`` is that directory. A single file has a report only with ``report``, ``by`` or ``html``.
 
         The input must be JSON lines, text, Parquet or Arrow files, or come from :func:`read_warc` or
         :func:`read_documents`. The only steps allowed before this call are :meth:`where`, :meth:`sample` and corpus
@@ -519,9 +521,8 @@ class CorpusMethods:
                 removed.
             by: report the totals for each value of this column.
             reducers: the number of files after :meth:`shuffle`.
-            report: a directory or a URL for the reports, instead of ``path``. The reports are committed together with
-                the output. ``overwrite`` and ``resume`` apply to both places, and ``_skipped.jsonl`` is written to
-                both.
+            report: a directory or a URL for the reports, instead of the default place. They are committed together with
+                the output, and ``overwrite`` and ``resume`` apply to both places.
             partition_by: write the files into a directory for each value of this column, such as ``lang=en/``. JSON
                 lines keep the column; in Parquet and Arrow it appears only in the directory name. It cannot be combined
                 with a shuffle or ``mark``.
@@ -540,9 +541,9 @@ class CorpusMethods:
             >>> crawl = mr.read_jsonl("crawl/")
             >>> result = crawl.quality("gopher").dedup(near=0.8).write_like("clean/")
             >>> sorted(name for name in os.listdir("clean") if not name.startswith("."))
-            ['_SUCCESS', '_identity', '_manifest.json', '_removed.jsonl', '_report.json', 'a.jsonl']
-            >>> result.counters["documents_removed"]
-            2
+            ['_SUCCESS', '_identity', '_manifest.json', 'a.jsonl']
+            >>> result.counters["documents_removed"], result.report
+            (2, 'clean.report')
         """
         from mrcore.corpus.sources import write_step
 

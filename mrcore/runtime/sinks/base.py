@@ -38,6 +38,7 @@ class Sink(Protocol):
     resumed: bool  # the job resumes in an earlier run's work directory; valid after open()
     may_resume: bool  # the user asked to resume an interrupted job
     is_external: bool  # another system commits the rows, and may reject some
+    is_report: bool  # it holds the job's report, and not one of its results
     compression: str  # applies only if the result is a number; otherwise the plan specifies the compression
     memory_parts: MemoryParts | None  # where tasks in this process may leave record batches instead of files
 
@@ -76,7 +77,7 @@ class Sink(Protocol):
     def commit(
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
     ) -> tuple[bytes, ...]:
-        """Publishes the result, with the job's identity and skipped rows if the destination can store them.
+        """Publishes the result, with the job's identity and the number of skipped rows if the destination has metadata.
 
         Returns:
             The paths of the outputs.
@@ -151,6 +152,7 @@ class SinkDefaults:
 
     may_resume = False
     is_external = False
+    is_report = False
     compression = ""
     memory_parts: MemoryParts | None = None
 

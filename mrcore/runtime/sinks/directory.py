@@ -25,6 +25,7 @@ from mrcore.formats.discovery.inputs import (
     OUTPUT_SKIPPED,
     OUTPUT_STREAM,
     OUTPUT_WORK,
+    REPORT_MARKER,
 )
 from mrcore.runtime.sinks.base import SinkDefaults
 from mrcore.runtime.sinks.part_names import with_names
@@ -47,7 +48,7 @@ from mrcore.storage.intermediate.work_files import (
     writable_by_others_error,
 )
 from mrcore.storage.intermediate.workdir import LOCK, WorkDir
-from mrcore.storage.outputs.manifest import DATASET_CONFIG, FORMAT, REPORTS, Part, is_part_name, read_parts, version_of
+from mrcore.storage.outputs.manifest import FORMAT, REPORTS, Part, is_part_name, read_parts, version_of
 from mrcore.storage.outputs.output_guard import check_output, claim_output, is_job_running, running_job_error
 from mrcore.storage.outputs.partfile import PartWriter, copy_part
 
@@ -82,6 +83,7 @@ class DirectorySink(SinkDefaults):
     has_begun_commit = False
     discards_work = False
     has_discarded_failed_work = False
+    _directory_mode = 0o777  # of a new directory, before the umask
 
     def __init__(
         self, path: bytes, *, overwrite: bool = False, resume: bool = False, spelling: Spelling = COMMAND
@@ -204,8 +206,8 @@ class DirectorySink(SinkDefaults):
     def _open_work(self) -> WorkDir:
         """Creates ``_work``, or takes over that of an interrupted run, after checking for conflicting files."""
         with writing(self.path):
-            self._create_directories(self.path)
-            existing_names = list_names(self.path)
+            self._create_directories(self.path, self._directory_mode)
+            existing_names = self._existing_names()
         has_failed_work = OUTPUT_WORK in existing_names and self.has_failed_work()
         obstacles = [name for name in existing_names if not (has_failed_work and name == OUTPUT_WORK)]
         if obstacles and not self._overwrite and not (self.may_resume and OUTPUT_WORK in existing_names):
@@ -233,6 +235,9 @@ class DirectorySink(SinkDefaults):
         self._remove_work(lock)
         self.has_discarded_failed_work = has_failed_work
         return WorkDir(self._path_in_output(OUTPUT_WORK), named=True)
+
+    def _existing_names(self) -> list[bytes]:
+        return list_names(self.path)
 
     def _path_in_output(self, *names: bytes) -> bytes:
         return os.path.join(self.path, *names)
@@ -268,6 +273,8 @@ class DirectorySink(SinkDefaults):
 
     def _check_name_conflicts(self, existing_names: list[bytes]) -> None:
         """Raises OutputExistsError if a file that no mrcore manifest lists has a name that the result needs."""
+        if REPORT_MARKER in existing_names:  # readers would skip the result
+            raise OutputExistsError(f"this is the report of a job: {shown(self.path)}: {self._remedies.elsewhere}")
         for name in sorted(existing_names):
             if not self._may_replace(name):
                 remedy = f"move it away, or {self._remedies.elsewhere}"
@@ -293,10 +300,10 @@ class DirectorySink(SinkDefaults):
             return os.fsdecode(name) in self._listed_parts
         return self._is_output or (name == OUTPUT_MARKER and not status.st_size)
 
-    def _create_directories(self, path: bytes) -> None:
+    def _create_directories(self, path: bytes, mode: int = 0o777) -> None:
         """Creates a directory and its missing parents, and records them for :meth:`abandon`."""
         try:
-            os.mkdir(path)
+            os.mkdir(path, mode)
         except FileExistsError:
             if not os.path.isdir(path):
                 raise
@@ -306,7 +313,7 @@ class DirectorySink(SinkDefaults):
             if not parent:  # the current directory is gone
                 raise
             self._create_directories(parent)
-            os.mkdir(path)
+            os.mkdir(path, mode)
         self._created_directories.append(path)
 
     def _restrict_permissions(self) -> None:
@@ -432,7 +439,7 @@ class DirectorySink(SinkDefaults):
             The paths of the part files, excluding reports.
         """
         named_parts = with_names(self._parts, self.ending)
-        metadata = build_metadata_files(named_parts, self.ending, job, identity, skipped)
+        metadata = build_metadata_files(named_parts, self.ending, job, identity, skipped, is_report=self.is_report)
         staged_manifest = self._write(OUTPUT_MANIFEST, metadata.pop(OUTPUT_MANIFEST))
         staged_metadata = [(self._write(name, content), name) for name, content in metadata.items()]
         marker = self._write(OUTPUT_MARKER, b"")
@@ -475,7 +482,7 @@ class DirectorySink(SinkDefaults):
         ``_SUCCESS`` is moved first. The manifest is moved last, because it proves which files belong to mrcore.
         """
         with writing(self.path):
-            existing_names = list_names(self.path)
+            existing_names = self._existing_names()
             if OUTPUT_STREAM in existing_names:  # a stream claimed the empty directory at the same time as this job
                 check_output(self.path)
             self._check_name_conflicts(existing_names)
@@ -511,8 +518,13 @@ def build_metadata_files(
     job: Mapping[str, object],
     identity: bytes | None,
     skipped: Skipped | None,
+    *,
+    is_report: bool,
 ) -> dict[bytes, bytes]:
-    """Returns the contents of an output's metadata files by name: identity, skipped rows and, last, manifest."""
+    """Returns the contents of an output's metadata files by name: identity, skipped rows and, last, manifest.
+
+    Only a report lists the skipped rows. The manifest of any output counts them.
+    """
     entries: list[dict[str, object]] = []
     for name, part in named_parts:
         entries.append({"file": name, "records": part.records_out, "bytes": part.bytes_out, "xxh3": part.check})
@@ -524,12 +536,12 @@ def build_metadata_files(
     parts = [entry for entry in entries if entry["file"] not in REPORTS]
     manifest: dict[str, object] = {"format": FORMAT, "version": version, "job": job, "parts": parts}
     if reports := [entry for entry in entries if entry["file"] in REPORTS]:
-        # List the dataset config last, so that the other reports keep the positions they had in earlier releases.
-        manifest["reports"] = sorted(reports, key=lambda report: report["file"] == DATASET_CONFIG)
+        manifest["reports"] = reports
     files = {} if identity is None else {OUTPUT_IDENTITY: identity}
     if skipped is not None and skipped.total:
         manifest["skipped"] = skipped.total
-        files[OUTPUT_SKIPPED] = skipped.lines()
+        if is_report:
+            files[OUTPUT_SKIPPED] = skipped.lines()
     return files | {OUTPUT_MANIFEST: json.dumps(manifest, indent=1).encode() + b"\n"}
 
 

@@ -46,11 +46,12 @@ class SinkGroup:
     Args:
         ends: the indexes of the stages that produce the results.
         sinks: a sink for each of these stages, or None if its result stays in memory. An extra sink may follow, for the
-            reports of a corpus job.
+            report directory that the user has named.
         cluster: the cluster that runs the job; None for a local job.
 
     Attributes:
         main: the sink whose work directory the job uses; None if all results stay in memory.
+        report: that extra sink, or None.
         stores: the sinks that write to an object store prefix. The first of them is the main sink.
         is_half_committed: a commit failed and cannot be rolled back, so the work must be kept.
     """
@@ -59,6 +60,7 @@ class SinkGroup:
         self, ends: Sequence[int], sinks: Sequence[Sink | None], cluster: ClusterPlace | EnginePlace | None = None
     ) -> None:
         self.sinks = sinks
+        self.report = cast("ResumableSink", sinks[-1]) if len(sinks) > len(ends) else None
         self._datasets = _datasets_among(sinks)
         for dataset in self._datasets:
             dataset.cluster = cluster

@@ -35,7 +35,7 @@ from mrcore.engine.interruption import interruptible
 from mrcore.engine.spec import TaskResult
 from mrcore.engine.store_tasks import upload_part
 from mrcore.errors import MrcoreError, OutputExistsError, StoreUnavailableError, reason, shown
-from mrcore.formats.discovery.inputs import OUTPUT_SIGNS
+from mrcore.formats.discovery.inputs import OUTPUT_SIGNS, REPORT_MARKER
 from mrcore.runtime.sinks.base import SinkDefaults
 from mrcore.runtime.sinks.directory import METADATA_FILE_NAMES, build_metadata_files, check_flags
 from mrcore.runtime.sinks.part_names import with_names
@@ -77,7 +77,7 @@ if TYPE_CHECKING:
 WORK = "_work/"
 CLEANUP_TIMEOUT_S = 5.0  # how long a failed job waits for its staged objects to be removed
 LEASE_RELEASE_TIMEOUT_S = 1.0  # how long a job that keeps its work waits for its lease to be released
-_METADATA_OBJECT_NAMES = tuple([name.decode() for name in METADATA_FILE_NAMES])
+_METADATA_OBJECT_NAMES = tuple([name.decode() for name in (*METADATA_FILE_NAMES, REPORT_MARKER)])
 _STAGED = rf"_work/[0-9a-f]{{32}}/(?:(?:[0-9a-f]{{32}}|job|failed|manifest)\.tmp|{BATCH})"
 # Temporary files left by a killed writer, in a store that writes by renaming.
 _PARTIAL_UPLOAD_PATTERN = r"(?:.*/)?\.[^/]+\.[0-9a-f]{16}\.mrcore"
@@ -468,7 +468,9 @@ class StoreSink(SinkDefaults):
         A failed commit can be retried; see :mod:`mrcore.runtime.sinks.store_commit`.
         """
         named_parts = with_names(self.parts, self.ending)
-        metadata = build_metadata_files(named_parts, self.ending, job, identity, skipped)
+        metadata = build_metadata_files(named_parts, self.ending, job, identity, skipped, is_report=self.is_report)
+        if self.is_report:
+            metadata = {REPORT_MARKER: b""} | metadata
         commit = StoreCommit(self._url, self.upload, self._lease, self._list, self.spelling)
         try:
             listing = self._list()

@@ -66,12 +66,11 @@ class StageSteps:
 
     Args:
         sinks: a sink for each final stage, in order, or None to keep its result in memory. An extra sink may follow,
-            which becomes ``report_sink``.
+            for the job's report.
 
     Attributes:
         sizing: the workers, memory and splits; replanned if a pipe turns out to be long.
         deliveries: the delivery of each final stage, by stage index.
-        report_sink: the sink for a corpus job's reports, if it differs from the sink of its records.
         read: the stages whose output this run needs.
         tokens: by stage, the number of keys that its map tasks found in text shuffled for other stages.
         has_keyed_operators: whether ``process()`` or a join by time has run. Like windows, these can have late rows.
@@ -99,7 +98,6 @@ class StageSteps:
         self.clock = clock
         self.counters = Counters()
         self.left = StageOutputs(graph, is_resumable=execution.is_resumable)
-        self.report_sink = sinks[-1] if len(sinks) > len(graph.ends) else None
         sinks = sinks[: len(graph.ends)]
         self.deliveries = {end: Delivery(self, end, sink) for end, sink in zip(graph.ends, sinks, strict=True)}
         self.state_notes: StateNotes | None = None  # set if the job has user functions

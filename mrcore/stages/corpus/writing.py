@@ -365,10 +365,7 @@ class Writing:
             output.write_removed(Places(passes.places.spans()))
             return
         reads = [passes.share("removals", msgspec.msgpack.encode(sorted(output.removals))), passes.share_places()]
-        # A separate report destination has its own work files, which a resumed run may no longer find.
-        is_next_to_output = steps.report_sink is None
-        spec = passes.spec("removed", 0, NO_SOURCE, reads, PartWrite(is_result=is_next_to_output), passes.arguments())
-        spec = msgspec.structs.replace(spec, sync=True, upload=output.report_sink.upload)
-        steps.run(
-            passes.index, Step("removed", [spec]), output.take_removed, is_resumed=is_next_to_output, phase="removed"
-        )
+        spec = passes.spec("removed", 0, NO_SOURCE, reads, PartWrite(), passes.arguments())
+        spec = msgspec.structs.replace(spec, sync=True, upload=steps.execution.report.upload)
+        # The list leaves the job's work files for the report, so a resumed run may no longer find it.
+        steps.run(passes.index, Step("removed", [spec]), output.take_removed, is_resumed=False, phase="removed")

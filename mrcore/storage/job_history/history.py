@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from typing import Self
 
 FORMAT = "mrcore-job"
-VERSION = 5
+VERSION = 6
 BUFFER_BYTES = 64 << 10
 DETACHED = "detached"
 OUTCOMES = ("succeeded", "failed", "cancelled", "interrupted", DETACHED)

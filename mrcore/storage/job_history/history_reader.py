@@ -16,7 +16,7 @@ from functools import cached_property
 import msgspec
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.errors import UsageError, shown
+from mrcore.errors import MrcoreError, UsageError, shown
 from mrcore.storage.filesystem.files import TOO_MANY_FILES_ERRNOS, reading, writing
 from mrcore.storage.filesystem.ownership import open_plain_file
 from mrcore.storage.job_history.history import DETACHED, OUTCOMES
@@ -37,7 +37,7 @@ from mrcore.storage.job_history.history_files import (
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Mapping
     from io import BufferedReader
     from typing import Any
 
@@ -317,6 +317,17 @@ def job_by_id(job_id: str) -> StoredJob | None:
     return next(
         (StoredJob(job_id, folder) for folder in folders if os.path.isdir(folder) and not os.path.islink(folder)), None
     )
+
+
+def report_in_history(output: str, counters: Mapping[str, int]) -> bytes:
+    """Returns the report directory in the newest record of a job with this output and these counters; else empty."""
+    with contextlib.suppress(MrcoreError):  # the history cannot be read
+        for job_id, folder in reversed(_records()):
+            job = StoredJob(job_id, folder)
+            if job.about.get("output") == output and (status := job.status()).get("counters") == counters:
+                report = os.fsencode(text_of(status.get("report")))
+                return report if os.path.isdir(report) else b""
+    return b""
 
 
 def text_of(value: object) -> str:

@@ -192,5 +192,5 @@ def test_like_input_writes_a_chain_of_corpus_steps_as_the_commands_do(shell):
     assert as_rows.out == b"text,n\na,1\n" and b"add --like-input" in as_rows.err
     assert shell.run("run", "chain.py:clean", "in.jsonl", "-j", "0", "--like-input", "-o", "ran/").status == 0
     assert shell.run("dedup", "in.jsonl", "-o", "made/").status == 0
-    for name in ("in.jsonl", "_removed.jsonl"):
-        assert (shell.folder / "ran" / name).read_bytes() == (shell.folder / "made" / name).read_bytes()
+    for name in ("/in.jsonl", ".report/_removed.jsonl"):
+        assert (shell.folder / f"ran{name}").read_bytes() == (shell.folder / f"made{name}").read_bytes()

@@ -134,7 +134,7 @@ def test_errors_and_skipped_records_name_the_same_rows(tmp_path, name, monkeypat
             total.collect(mr.Inline())
         skipping = total.write_tsv(f"{tmp_path}/{setting}/", executor=mr.Local(1, skip_bad=3))
         handling = texts.map_reduce(Positions).run(executor=mr.Inline())
-        log = (tmp_path / setting / "_skipped.jsonl").read_text()
+        log = (tmp_path / f"{setting}.report" / "_skipped.jsonl").read_text()
         outcomes.append((str(caught.value), log, [(list(run.read()), run.counters) for run in (skipping, handling)]))
     assert outcomes[0] == outcomes[1]
     assert list(skipping.read()) == [("total", sum(range(ROWS)) - 3 - 5 - 700 - 1700 - 2700)]
