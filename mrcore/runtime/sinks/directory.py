@@ -10,11 +10,11 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import shlex
 import stat
 
 import msgspec
 
+from mrcore.base.shell import quote_path
 from mrcore.engine.spec import TaskResult
 from mrcore.errors import MrcoreError, OutputExistsError, UsageError, reason, shown
 from mrcore.formats.discovery.inputs import (
@@ -168,7 +168,7 @@ class DirectorySink(SinkDefaults):
         """Returns a request to restrict the directory's permissions if other users may write to it; else empty."""
         with contextlib.suppress(OSError), closing_fd(os.open(self.path, os.O_RDONLY | os.O_DIRECTORY)) as fd:
             if others_may_write(os.fstat(fd), fd):
-                return f"other users may write to the directory (chmod go-w {shlex.quote(shown(self.path))})"
+                return f"other users may write to the directory (chmod go-w {quote_path(self.path)})"
         return ""
 
     def _check_part(self, part: Part) -> None:
