@@ -180,7 +180,7 @@ def find_report(output: Sink, named: Sink | None, counters: Mapping[str, int]) -
     if named is not None and named.path is not None:
         return named.path
     if folder := _folder_of(output):
-        if os.path.lexists(os.path.join(folder, REPORT_MARKER)):
+        if os.path.lexists(os.path.join(folder, REPORT_MARKER)) and not os.path.islink(folder):
             return folder
         # Outputs of mrcore 0.13.0 and older hold their reports.
         if any(os.path.lexists(os.path.join(output.path, name)) for name in (OUTPUT_SKIPPED, b"_report.json")):

@@ -60,7 +60,7 @@ def test_each_file_keeps_its_name_and_compression(shell, here):
         (here / "in" / name).write_bytes(data)
     assert b"cannot write deflate" in shell.run("dedup", "--by", "k", "-o", "out", "in").err
     out = contents("out")
-    assert {name for name in out if name[0] not in "._"} == {*files, "e.jsonl.zst"}
+    assert {name for name in out if not name.startswith((".", "_", "report/"))} == {*files, "e.jsonl.zst"}
     assert (
         gzip.decompress(out["a.json.gz"]) == one
         and lzma.decompress(out["k=1/\udcff.jsonl.xz"]) == out["b.jsonl"] == b""

@@ -14,7 +14,7 @@ from tests.stores.test_executors import Cluster
 pytestmark = pytest.mark.parametrize("server", ["minio"], indirect=True)
 
 
-@pytest.mark.parametrize("job", ["dedup", "report elsewhere", "shuffle", "tokenize"])
+@pytest.mark.parametrize("job", ["dedup", "shuffle", "tokenize"])
 def test_the_driver_moves_at_most_a_hundredth(server, shell, proxy, tmp_path, monkeypatch, job):
     monkeypatch.chdir(shell.folder)
     (shell.folder / "in").mkdir()
@@ -23,8 +23,7 @@ def test_the_driver_moves_at_most_a_hundredth(server, shell, proxy, tmp_path, mo
         shell.write(f"in/{number}.jsonl", lines_of(rows))
         server.put(f"in/{number}.jsonl", lines_of(rows))
     words = {
-        "dedup": ["dedup"],
-        "report elsewhere": ["dedup", "--report", "{}why/"],
+        "dedup": ["dedup", "--report", "{}why/"],  # by default, the report goes to the driver's history
         "shuffle": ["shuffle"],
         "tokenize": ["tokenize", "--tokenizer", str(write_tokenizer()) if job == "tokenize" else ""],
     }[job] + ["{}in/", "-o", "{}out/"]

@@ -204,7 +204,8 @@ def write_corpus(folder, texts, files=3, **columns):
 
 def report_file(folder, name):
     """Returns the path of a file in a report, given the report's directory or the output that it is beside."""
-    return Path(folder if Path(folder, "_mrcore_report").exists() else f"{Path(folder)}.report", name)
+    beside = Path(f"{Path(folder)}.report")
+    return (beside if beside.exists() else Path(folder)) / name
 
 
 def listed(folder, name="_removed.jsonl"):

@@ -322,6 +322,8 @@ def _print_json(graph: StageGraph, arguments: argparse.Namespace, result: JobRes
         **json_of_paths(result.outputs),
         "was_complete": result.was_complete,
     }
+    if result.report:
+        document["report"] = result.report
     if "network_to_driver" in result.used:
         document["network"] = {route: result.used[f"network_{route}"] for route in ("between_workers", "to_driver")}
     if "records_fallback" in result.used:

@@ -45,6 +45,7 @@ def answer_of(program):
         answer = {"error": None}
     except Exception as error:
         answer = {"error": type(error).__name__, "message": "".join(traceback.format_exception_only(error))[:600]}
+    move_reports_into_outputs()
     ignored = ("_identity", ".huggingface.yaml")  # the first differs in each run, and earlier releases lack the second
     paths = sorted(path for path in OUTPUT.rglob("*") if path.is_file() and path.name not in ignored)
     answer["files"] = [str(path.relative_to(OUTPUT)) for path in paths]
@@ -60,6 +61,15 @@ def answer_of(program):
         answer |= describe_parts([path for path in paths if path.name.startswith("part-")], has_headers)
     shutil.rmtree(OUTPUT)
     return answer
+
+
+def move_reports_into_outputs():
+    """Puts each report where the releases up to 0.13.0 wrote it, so that its content is compared."""
+    for folder in list(OUTPUT.glob("*.report")):
+        for path in folder.iterdir():
+            if path.name not in ("_SUCCESS", "_manifest.json", "_mrcore_report"):
+                path.rename(folder.with_suffix("") / path.name)
+        shutil.rmtree(folder)
 
 
 def describe_result(result, libraries):

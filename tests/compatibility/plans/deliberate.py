@@ -112,7 +112,13 @@ DELIBERATE = [
         "the report of a job that changes texts has the further key remaining_text",
         example="corpus-2",
         program=r"\.(mask|rewrite|quality)\(|\.dedup\(.*of=|\.decontaminate\(",
-        aspect=r"_report\.json .*\.remaining_text\.|_manifest\.json \.reports\.\d+\.(records|bytes|xxh3)",
+        aspect=r"_report\.json .*\.remaining_text\.",
+    ),
+    Change(
+        "reports are beside the output, so its manifest does not list them",
+        example="corpus-2",
+        program=r"\.write_like\(",
+        aspect=r"_manifest\.json \.reports\.",
     ),
     Change(
         "a JSON key from after the sample survives a sort or a join into a typed file, where it was dropped",
