@@ -35,7 +35,8 @@ def write_with_reports_inside(dataset):
 
 
 def skipping_job(path="out/", **options):
-    Path("rows.csv").write_text("name,secret\nann,1\nbob,2,hunter2\n")
+    if not os.path.exists("rows.csv"):
+        Path("rows.csv").write_text("name,secret\nann,1\nbob,2,hunter2\n")
     return mr.read_csv("rows.csv").select("name").write_csv(path, executor=mr.Local(1, skip_bad=1), **options)
 
 
