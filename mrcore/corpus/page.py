@@ -26,6 +26,19 @@ summary { cursor: pointer }
 blockquote { margin: .6rem 0 .6rem 1rem; padding-left: .8rem; border-left: 3px solid var(--line) }
 blockquote p { margin: 0; white-space: pre-wrap; font-size: 13px; max-height: 12rem; overflow-y: auto }
 blockquote small { margin: 0 }
+/* A narrow window would cut the counts off, so each row becomes a block of labelled cells. */
+@media (max-width: 50rem) {
+  .bar { flex-wrap: wrap }
+  .bar :last-child { white-space: normal }
+  table, tbody { display: block }
+  tr { display: flex; flex-wrap: wrap; gap: .2rem 1.2rem; padding: .4rem 0; border-bottom: 1px solid var(--line) }
+  th, td { padding: 0; border: 0; text-align: left; white-space: normal }
+  th + th { display: none }
+  td { min-width: 6rem }
+  td:empty { visibility: hidden }
+  tr > :first-child { width: 100%; font-weight: bold }
+  td + td::before { content: attr(data-label); display: block; opacity: .75 }
+}
 """
 _DOCUMENTS = 0
 _CHANGED = 1
@@ -50,11 +63,12 @@ def _share(part: int, whole: int) -> str:
 
 
 def _table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
-    def cell(value: object) -> str:
-        return f"<td>{value:,}</td>" if isinstance(value, int) else f"<td>{escape(str(value))}</td>"
+    def cell(name: str, value: object) -> str:
+        text = f"{value:,}" if isinstance(value, int) else str(value)
+        return f'<td data-label="{escape(name)}">{escape(text)}</td>'
 
     lines = ["<tr>" + "".join([f"<th>{escape(name)}</th>" for name in header]) + "</tr>"]
-    lines += ["<tr>" + "".join(map(cell, row)) + "</tr>" for row in rows]
+    lines += ["<tr>" + "".join(map(cell, header, row)) + "</tr>" for row in rows]
     return '<div class="table"><table>\n' + "\n".join(lines) + "\n</table></div>"
 
 

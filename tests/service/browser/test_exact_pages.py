@@ -30,7 +30,7 @@ def test_a_viewer_sees_no_job_from_outside_the_service(window, start):
     sign_in(window, service, service.new_token("guest", "viewer"))
     see(window, "No jobs yet.")
     service.submit(name="submitted")
-    see(window, "1–1 of 1")
+    see(window, "1 of 1")
     go(window, f"/jobs/{outside}")
     see(window, "There is no such job")
 
