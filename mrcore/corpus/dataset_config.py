@@ -1,8 +1,8 @@
-"""Lists the data files of an output for Hugging Face's ``load_dataset``, which would otherwise load reports too.
+"""Lists the data files of an output for Hugging Face's ``load_dataset``, which would otherwise load the manifest too.
 
-The list is the ``configs`` key of a dataset card, in the file that the library reads in addition to ``README.md``. It
-disables the library's own file discovery, so it reproduces the dataset splits that the library would find (Datasets,
-"Structure your repository"). The library would omit files that belong to no split; here they form the split ``other``.
+The list is the ``configs`` key of a dataset card, in a file whose keys replace those of ``README.md``. It disables the
+library's own file discovery, so it reproduces the dataset splits that the library would find (Datasets, "Structure your
+repository"). The library would omit files that belong to no split; here they form the split ``other``.
 
 The library keys its cache by the last name of the directory and by this config, and not by the files' content. So the
 config's ``description`` has a digest of the files' checksums. Otherwise it would serve an earlier output's documents.
@@ -16,13 +16,18 @@ import re
 from xxhash import xxh3_128_hexdigest
 
 from mrcore.formats.discovery.folders import NULL
+from mrcore.storage.outputs.manifest import DATASET_CONFIG
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from mrcore.storage.outputs.part_list import FolderPart
 
+_CARD = "README.md"
+_CARD_BYTES_MAX = 16 << 20  # cards with a config for each of thousands of languages have about 1 MB
+_FRONT_MATTER = r"(?s)\s*---\r?\n(.*?)\n---[ \t]*(?:\r?\n|$)"
+_YAML_KEY = r"""(?m)(?:^[- \t]*|[{{,]\s*)["']?(?:{})["']?[ \t]*:"""  # in block style or in flow style
 _SHARD = r"data/(\w+(?:\.\w+)*)-\d{5}-of-\d{5}[^/]*"
 _PARTITION_FOLDER = r"(?<![^/])[^/=]*=[^/]*/"  # ignored, so that topic=web_dev is not a validation split
 _KEYWORDS = {
@@ -32,6 +37,21 @@ _KEYWORDS = {
 }
 _IN_FOLDER_NAME = r"(?:^|[-._ 0-9/])(?:{})(?:[-._ 0-9][^/]*)?/"
 _IN_FILE_NAME = r"(?:^|[-._ 0-9/])(?:{})[-._ 0-9][^/]*$"
+
+
+def has_users_config(read_foreign: Callable[[Sequence[str], int], Mapping[str, bytes]]) -> bool:
+    """Whether the user has told the library which files of an output to load, so that no list may be written.
+
+    Args:
+        read_foreign: the sink's method that reads files which mrcore has not written.
+    """
+    files = read_foreign([DATASET_CONFIG, _CARD], _CARD_BYTES_MAX)
+    if DATASET_CONFIG in files:
+        return True
+    front_matter = re.match(_FRONT_MATTER, files.get(_CARD, b"").decode(errors="replace"))
+    metadata = re.sub(r"(?m)(?:^|\s)#.*", "", front_matter[1]) if front_matter else ""  # without comments
+    # With configs that name no files, the library would search for them itself, and find the manifest.
+    return all(re.search(_YAML_KEY.format(keys), metadata) for keys in ("configs", "data_files|data_dir"))
 
 
 def dataset_config(parts: Mapping[str, FolderPart]) -> bytes:

@@ -13,14 +13,14 @@ import msgspec
 from mrcore.base import config
 from mrcore.base.notes import note
 from mrcore.corpus import names
-from mrcore.corpus.dataset_config import dataset_config
+from mrcore.corpus.dataset_config import dataset_config, has_users_config
 from mrcore.corpus.removal_lists import BLOCK_BYTES, RemovalList, final_lines
 from mrcore.corpus.shared_file import SharedFile
 from mrcore.corpus.steps import Tokenize, Write
 from mrcore.corpus.task import NAMED, REMOVED, REMOVED_POSITIONS, SUMMARY, Summary, summary_of
 from mrcore.engine.parts import open_part
 from mrcore.engine.spec import PartWrite, TaskResult
-from mrcore.errors import OutputExistsError, UsageError, shown
+from mrcore.errors import UsageError, shown
 from mrcore.formats.codecs.compressed import kind_of
 from mrcore.formats.codecs.compression import Compressor, compressed
 from mrcore.formats.discovery.folders import columns_in
@@ -331,9 +331,6 @@ class Output:
         self._write_file(self.names[number], blocks)
 
     def _write_dataset_config(self) -> None:
-        if isinstance(self._sink, DirectorySink):
-            try:
-                self._sink.check_free([DATASET_CONFIG])
-            except OutputExistsError:  # keep the user's own file
-                return
+        if has_users_config(self._sink.read_foreign):
+            return
         self._write_file(DATASET_CONFIG, [dataset_config({name: self._published[name] for name in self.names})])

@@ -11,8 +11,10 @@ import pytest
 from corpus_reference import contents
 
 import mrcore as mr
-from mrcore.corpus.dataset_config import dataset_config
+from mrcore.corpus.dataset_config import dataset_config, has_users_config
+from mrcore.storage.inputs.attachments import STORES_VARIABLE
 from mrcore.storage.outputs.part_list import FolderPart
+from tests.stores.folder_store import FolderStore
 
 pytestmark = pytest.mark.usefixtures("here")
 INLINE = mr.Inline()
@@ -58,6 +60,65 @@ def test_another_job_removes_the_list_and_that_of_a_user_stays():
     Path("out", CONFIG).write_text("license: mit\n")
     mr.read_jsonl("in").dedup().write_like("out", overwrite=True, executor=INLINE)
     assert contents("out")[CONFIG] == b"license: mit\n"
+
+
+CARD = """\
+---
+configs:
+- config_name: en
+  default: true
+  data_files: en/*
+- config_name: de
+  data_files: de/*
+---
+"""
+
+
+@pytest.fixture(params=["local", "store"])
+def output(request, monkeypatch):
+    """The directory ``out``, or its URL in a store."""
+    monkeypatch.setenv(STORES_VARIABLE, "")
+    mr.register_store("folder", FolderStore)
+    mr.configure_store("folder://", options={"top": os.getcwd()})
+    return "out" if request.param == "local" else "folder://out/"
+
+
+@pytest.mark.parametrize(("name", "text"), [("README.md", CARD), (CONFIG, "license: mit\n")], ids=["card", "config"])
+@pytest.mark.parametrize("has_earlier_output", [False, True])
+def test_the_configs_of_a_user_are_followed(output, name, text, has_earlier_output):
+    write_texts({"a.jsonl": ["mill"]})
+    if has_earlier_output and name == CONFIG:
+        mr.read_jsonl("in").write_jsonl(output, executor=INLINE)
+    elif has_earlier_output:
+        mr.read_jsonl("in").dedup().write_like(output, executor=INLINE)
+    os.makedirs("out", exist_ok=True)
+    Path("out", name).write_text(text)
+    mr.read_jsonl("in").dedup().write_like(output, overwrite=True, executor=INLINE)
+    assert Path("out", name).read_text() == text
+    assert Path("out", CONFIG).exists() == (name == CONFIG)
+    assert CONFIG not in Path("out/_manifest.json").read_text()
+
+    Path("out", name).unlink()
+    mr.read_jsonl("in").dedup().write_like(output, overwrite=True, executor=INLINE)
+    assert "a.jsonl" in Path("out", CONFIG).read_text()
+
+
+@pytest.mark.parametrize(
+    ("card", "has_configs"),
+    [
+        (CARD.replace("\n", "\r\n"), True),
+        ("\n---\nlicense: mit\n'configs' :\n  - data_dir: en # English\n    config_name: en\n---", True),
+        ('---\n{"configs": [{"config_name": "en", "data_files": "en/*"}]}\n---\n# Title\n', True),
+        (f"# Title\n{CARD}", False),
+        (f"---\nlicense: mit\n---\n{CARD}", False),
+        ("---\n# configs: [{config_name: en, data_files: en/*}]\nlicense: mit\n---\n", False),
+        ("---\nconfigs: []\n---\n", False),
+        ("---\nconfigs:\n- en\n- de\n---\n", False),
+        ("---\nconfigs:\n- config_name: default\n---\n", False),
+    ],
+)
+def test_a_card_counts_if_its_front_matter_has_configs_that_name_files(card, has_configs):
+    assert has_users_config(lambda names, size_max: {"README.md": card.encode()}) == has_configs
 
 
 @pytest.mark.parametrize(
@@ -156,3 +217,12 @@ def test_load_dataset_opens_a_partition_of_nulls():
         ("1234", None),
         ("5678", None),
     ]
+
+
+@pytest.mark.slow
+def test_load_dataset_follows_the_configs_of_a_card():
+    write_texts({"en/a.jsonl": ["bread"], "de/a.jsonl": ["Brot"]})
+    for _ in range(2):
+        mr.read_jsonl("in").dedup().write_like("out", overwrite=True, executor=INLINE)
+        Path("out/README.md").write_text(CARD)
+    assert load_dataset("out") == [{"text": "bread"}]

@@ -16,7 +16,7 @@ import msgspec
 
 from mrcore.base.shell import quote_path
 from mrcore.engine.spec import TaskResult
-from mrcore.errors import MrcoreError, OutputExistsError, UsageError, reason, shown
+from mrcore.errors import InputError, MrcoreError, OutputExistsError, UsageError, reason, shown
 from mrcore.formats.discovery.inputs import (
     OUTPUT_IDENTITY,
     OUTPUT_MANIFEST,
@@ -36,7 +36,7 @@ from mrcore.storage.filesystem.files import closing_fd, write_error, writing
 from mrcore.storage.filesystem.locks import lock_file
 from mrcore.storage.filesystem.ownership import open_own_file, open_own_folder, others_may_write, why_not_own
 from mrcore.storage.filesystem.removal import list_names, remove_empty
-from mrcore.storage.filesystem.small_files import read_own_file
+from mrcore.storage.filesystem.small_files import read_beginning, read_own_file
 from mrcore.storage.intermediate.work_files import (
     DONE,
     FAILED,
@@ -287,6 +287,16 @@ class DirectorySink(SinkDefaults):
                 raise unmanaged_path_error(
                     path, "no mrcore manifest lists it", f"move it away, or {self._remedies.elsewhere}"
                 )
+
+    def read_foreign(self, names: Iterable[str], size_max: int) -> dict[str, bytes]:
+        """Returns the beginning of each of these files that exists and that no manifest lists; empty if unreadable."""
+        files = {}
+        for name in names:
+            if name not in self._listed_parts and os.path.lexists(path := self._path_in_output(os.fsencode(name))):
+                files[name] = b""
+                with contextlib.suppress(InputError):
+                    files[name] = read_beginning(os.path.realpath(path), size_max) or b""
+        return files
 
     def _may_replace(self, name: bytes) -> bool:
         """Whether an existing file does not block the job: mrcore wrote it, or the result does not need its name."""

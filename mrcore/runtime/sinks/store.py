@@ -426,6 +426,12 @@ class StoreSink(SinkDefaults):
                 )
         return [name for name in listed_names if name in listing]
 
+    def read_foreign(self, names: Iterable[str], size_max: int) -> dict[str, bytes]:
+        """Returns the beginning of each of these objects that exists and that no manifest lists."""
+        listing = self._list()
+        foreign_names = listing.keys() - self._replaceable_parts(listing)
+        return {name: access.read_small(listing[name], size_max) for name in names if name in foreign_names}
+
     def _job_running_error(self) -> OutputExistsError:
         return running_job_error(self.path, self.spelling.output, self.spelling.overwrite)
 
