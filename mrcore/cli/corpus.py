@@ -309,7 +309,11 @@ def _add_shards(parser: Parser, format_help: str) -> None:
     add("--eos", metavar="TOKEN", help="token to write after each document (default: from tokenizer_config.json)")
     add("--no-eos", dest="eos", action="store_const", const=False, help="write no end token")
     add("--bos", metavar="TOKEN", help="token to write before each document (default: none)")
-    add("--dtype", choices=("uint16", "int32", "uint32"), help="token id type (default: the smallest that fits)")
+    add(
+        "--dtype",
+        choices=("uint16", "int32", "uint32"),
+        help="token id type (default: the smallest that fits; for a single .bin file, uint16)",
+    )
     add("--shard-tokens", metavar="N", help="start a new shard after N tokens, such as 100M (default: 2^30)")
 
 

@@ -142,6 +142,7 @@ def _plan_of(
             arguments.dtype,
             (arguments.bos, arguments.eos),
             arguments.shard_tokens,
+            path=os.fsencode(arguments.output),
         )
     return ended(documents, write), sink, reports
 

@@ -40,12 +40,15 @@ def tokens_plan(
     dtype: object,
     around: tuple[object, object],
     shard_tokens: object,
+    *,
+    path: bytes,
 ) -> tuple[Node, Tokenize]:
     """Returns the input plan, shuffled if a seed is given, and the step for :meth:`mrcore.Dataset.write_tokens`.
 
     Args:
         output: the options common to all corpus outputs.
         around: the start token and the end token.
+        path: the output's path or URL.
 
     Raises:
         UsageError: an option is wrong, or does not fit the tokenizer.
@@ -78,6 +81,14 @@ def tokens_plan(
         eos = _configured(name, vocabulary, "eos")
     if bos is True:
         bos = _configured(name, vocabulary, "bos")
+    # An .npy file is for OLMo, which is told the type. Nothing would tell nanoGPT that it reads halves of IDs.
+    expects_uint16 = output.single and not path.lower().endswith(b".npy")
+    if expects_uint16 and dtype is None and vocabulary.entries > DTYPES["uint16"].entries:
+        raise UsageError(
+            f"the tokenizer has IDs up to {vocabulary.entries - 1:,}, but a single file of tokens does not record "
+            f"their type, and nanoGPT reads it as uint16: {shown(path)}: choose a tokenizer with at most 65,536 "
+            "entries, or add --dtype uint32 (dtype='uint32') and read the file as that type"
+        )
     output = msgspec.structs.replace(output, tokenizer=name, tokenizer_bytes=vocabulary.memory, compression="")
     return documents, Tokenize(
         **msgspec.structs.asdict(output),
@@ -134,5 +145,5 @@ def _dtype(requested: object, to: str, entries: int) -> str:
         raise UsageError(f"dtype cannot be {name!r} for {to}: write uint16 or {layout.wide}")
     if entries > DTYPES[name].entries:
         problem = f"{name} is too small for a tokenizer with {entries:,} entries"
-        raise UsageError(f"{problem}: write --dtype {layout.wide} (dtype=), or omit it")
+        raise UsageError(f"{problem}: write --dtype {layout.wide} (dtype=)")
     return name

@@ -599,7 +599,8 @@ class CorpusMethods:
             eos: the token or id to put after each document, or False for none. The default comes from
                 ``tokenizer_config.json``.
             bos: the token or id to put before each document, or True to take it from ``tokenizer_config.json``.
-            dtype: the integer type of the ids; by default ``uint16`` if the vocabulary allows it.
+            dtype: the integer type of the ids; by default ``uint16`` if the vocabulary allows it. A single file such
+                as ``train.bin`` does not record its type, so a larger vocabulary is refused unless you pass ``uint32``.
             shard_tokens: the shard size in tokens, such as ``100M``; by default 2^30. A shard ends with the document
                 that reaches this size.
 
@@ -621,7 +622,9 @@ class CorpusMethods:
         executor = with_limits(executor, workers, memory)
         target = _target(path, single or names_token_file(output_path(path)), resume, "auto")
         output = write_step(target, "auto", by, has_report_folder=report is not None, html=html)
-        plan, step = tokens_plan(self._plan, output, tokenizer, field, seed, to, dtype, (bos, eos), shard_tokens)
+        plan, step = tokens_plan(
+            self._plan, output, tokenizer, field, seed, to, dtype, (bos, eos), shard_tokens, path=target.path
+        )
         return self._write_corpus(plan, step, target, report, executor, split, overwrite=overwrite)
 
     def _write_corpus(

@@ -111,6 +111,23 @@ def test_tokenize_writes_a_single_file_for_nanogpt(shell, here, tokenizer):
     assert list(result.read()) == [97, 98, 10, 99, 10]
 
 
+def test_a_single_file_gets_wide_ids_only_on_request(shell, here):
+    corpus = mr.read_jsonl(write_corpus("in", ["ab"]))
+    wide = write_tokenizer("wide", entries=65_537)
+    words = "tokenize", "--tokenizer", wide, "--no-eos", "in", "-o", "train.bin"
+    assert shell.run(*words).failed(2, "IDs up to 65,536", "train.bin", "--dtype uint32")
+    for name, options in ("TRAIN.BIN", {"to": "npy"}), ("tokens", {"single": True}):
+        with pytest.raises(mr.UsageError, match="reads it as uint16"):
+            corpus.write_tokens(name, wide, executor=INLINE, **options)
+    assert sorted(os.listdir()) == ["in", "wide"]
+
+    assert shell.run(*words, "--dtype", "uint32").status == 0
+    corpus.write_tokens("olmo.npy", wide, eos=False, executor=INLINE)
+    assert (here / "train.bin").read_bytes() == (here / "olmo.npy").read_bytes() == struct.pack("<2I", 97, 98)
+    corpus.write_tokens("narrow.bin", write_tokenizer("narrow", entries=65_536), eos=False, executor=INLINE)
+    assert (here / "narrow.bin").read_bytes() == struct.pack("<2H", 97, 98)
+
+
 def test_any_documents_can_be_tokenized(shell, tokenizer):
     texts, languages = multilingual(12)
     pq.write_table(pa.table({"body": texts, "lang": languages}), "a.parquet", row_group_size=5)
