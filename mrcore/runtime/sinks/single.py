@@ -114,10 +114,13 @@ class FileSink(NonResumableSink):
         if os.path.lexists(self.path) and not self._overwrite:
             if is_file_locked(self._temporary):
                 raise self._job_running_error()
-            remedy = f"choose another file, or replace it with {spelling.overwrite}"
-            raise OutputExistsError(f"output exists: {shown(self.path)}: {remedy}")
+            raise self._output_exists_error()
         if os.path.lexists(self.path) and not os.path.isfile(self.path):  # a rename would destroy the device
             raise OutputExistsError(f"output is not a regular file: {shown(self.path)}: choose a file")
+
+    def _output_exists_error(self) -> OutputExistsError:
+        remedy = f"choose another file, or replace it with {self.spelling.overwrite}"
+        return OutputExistsError(f"output exists: {shown(self.path)}: {remedy}")
 
     def _create_temporary_file(self) -> int:
         """Creates the temporary file, replacing a stale one, and returns its descriptor."""
@@ -193,6 +196,8 @@ class FileSink(NonResumableSink):
             raise unmanaged_path_error(self._temporary, "it was replaced while the job ran", "run the job again")
         is_new = not os.path.lexists(self.path)
         if not is_new:
+            if not self._overwrite:  # it has appeared while the job ran
+                raise self._output_exists_error()
             self._back_up_target()
         publish(self._temporary, self.path)
         self._can_undo = is_new or self._has_old

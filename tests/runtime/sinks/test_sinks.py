@@ -223,6 +223,17 @@ class TestFile:
             FileSink(out).open(tmp)
         assert tree(os.path.dirname(out)) == {b"out": b"old"}
 
+    def test_a_file_that_appears_while_the_job_runs_is_kept(self, out, tmp):
+        sink = FileSink(out)
+        with fill(sink, tmp):
+            with open(out, "wb") as file:
+                file.write(b"other")
+            with pytest.raises(OutputExistsError, match=r"output exists: .*out: .*--overwrite"):
+                sink.commit({})
+            sink.undo()
+            sink.abandon()
+        assert tree(os.path.dirname(out)) == {b"out": b"other"}
+
     def test_overwriting_replaces_the_file_at_the_end(self, out, tmp):
         with open(out, "wb") as file:
             file.write(b"old")
