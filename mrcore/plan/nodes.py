@@ -653,7 +653,7 @@ class SortedRows(Checkpoint, frozen=True, eq=False):
 
 
 class EvenRowParts(SortedRows, frozen=True, eq=False, kw_only=True):
-    """Divides sorted rows evenly among part files, like :class:`EvenParts` but without creating Python objects."""
+    """Divides ordered rows evenly among part files, like :class:`EvenParts` but without creating Python objects."""
 
     parts: int
 

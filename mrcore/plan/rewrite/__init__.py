@@ -55,7 +55,7 @@ def prepare(plan: Node, memory: int | None = None, *, skips_bad: bool = False) -
     has_joins = nodes.Join in kinds
 
     # ---- Rules that need the plan as the program wrote it.
-    if has_joins or kinds & {nodes.Slice, nodes.SortBy, nodes.SortLines}:
+    if is_batch and any(isinstance(node, Write) and node.partitions for node in walk(plan)):
         from mrcore.plan.rewrite.part_counts import keep_part_counts
 
         plan = keep_part_counts(plan)

@@ -17,6 +17,7 @@ from mrcore.plan.joins import right_output_names
 from mrcore.plan.nodes import (
     Best,
     Clocked,
+    EvenRowParts,
     EventTime,
     Explode,
     Join,
@@ -41,7 +42,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
-_CARRIERS = Where | Order | Best | Limit | Slice | RowIndex | Sample | EventTime | Clocked | LateForDays
+_CARRIERS = Where | Order | Best | Limit | Slice | RowIndex | Sample | EventTime | Clocked | LateForDays | EvenRowParts
 """The steps that pass hidden columns through unchanged."""
 
 

@@ -12,6 +12,7 @@ from mrcore.plan.nodes import (
     Cache,
     Checkpoint,
     Collect,
+    EvenRowParts,
     GroupBy,
     Join,
     Keyed,
@@ -33,7 +34,8 @@ _KEEPERS = Cache | Checkpoint | Collect | RowIndex | Slice  # nodes whose rows m
 
 def state_columns(plan: Node) -> Node:
     """Returns a plan with typed expressions, and input schemas recorded in nodes that shuffle or store rows."""
-    if not any(isinstance(node, GroupBy | Join | Order | Best | RowIndex | Select | Where) for node in walk(plan)):
+    needs_columns = GroupBy | Join | Order | Best | RowIndex | Select | Where | EvenRowParts
+    if not any(isinstance(node, needs_columns) for node in walk(plan)):
         return plan
 
     def change(node: Node) -> Node:
