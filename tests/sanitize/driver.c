@@ -50,6 +50,7 @@ int main(void)
         {"addresses", check_addresses},
         {"passages", check_passages},
         {"grep", check_grep},
+        {"formulas", check_formulas},
 #endif
     };
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {

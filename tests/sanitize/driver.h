@@ -130,6 +130,7 @@ void check_warc(void);
 void check_addresses(void);
 void check_passages(void);
 void check_grep(void);
+void check_formulas(void);
 void check_shared_table(void);
 
 #endif
