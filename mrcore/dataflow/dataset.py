@@ -43,6 +43,7 @@ from mrcore.engine.operators.row_spec import Clock, ExcludingClock, TypesOf, che
 from mrcore.engine.spec import KeyExtraction
 from mrcore.errors import UsageError, wrong_column_type
 from mrcore.executors.local.early import start_for_plan
+from mrcore.formats.registry import FORMATS
 from mrcore.formats.row_form import Column, check_type
 from mrcore.plan import nodes
 from mrcore.plan.key_checks import check_across_lines, check_keys, word_keys
@@ -115,7 +116,7 @@ if TYPE_CHECKING:
     class WrittenCells(WrittenRows, total=False):
         """The arguments of the CSV and TSV sinks."""
 
-        escape_formulas: bool
+        escape_formulas: bool | None
 
 
 T_co = TypeVar("T_co", covariant=True)
@@ -137,7 +138,7 @@ class WriteOptions(NamedTuple):
     overwrite: bool
     resume: bool
     compression: str = "auto"
-    escape_formulas: bool = False
+    escape_formulas: bool | None = None
     partition_by: str | Sequence[str] = ()
     plain_types: bool = False
 
@@ -3138,6 +3139,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         workers: int | None = None,
         memory: int | str | None = None,
         compression: str = "auto",
+        escape_formulas: bool | None = None,
     ) -> JobResult:
         """Runs the job and returns its :class:`mrcore.JobResult`. The arguments are those of :meth:`submit`.
 
@@ -3155,7 +3157,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.dataflow.starting import run_now
 
         executor = with_limits(executor, workers, memory)
-        write_options = WriteOptions(reducers, single, overwrite, resume, compression)
+        write_options = WriteOptions(reducers, single, overwrite, resume, compression, escape_formulas)
         return run_now(self._job("run", path, write_options, split, executor))[0]
 
     @overload
@@ -3172,6 +3174,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         workers: int | None = None,
         memory: int | str | None = None,
         compression: str = "auto",
+        escape_formulas: bool | None = None,
     ) -> JobHandle[JobResult]: ...
     @overload
     def submit(
@@ -3202,12 +3205,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         memory: int | str | None = None,
         run: bool = True,
         compression: str = "auto",
+        escape_formulas: bool | None = None,
         **stream: Any,
     ) -> JobHandle[JobResult] | StreamHandle | Sink:
         """Starts the job in the background and returns a handle; ``handle.wait()`` returns the result.
 
         Args:
-            path: where to write the pairs or rows, as for :meth:`write_tsv`. For rows, the file name selects the
+            path: where to write the pairs or rows, as for :meth:`write_tsv`, except that the file name selects the
                 format. With None, the elements stay in memory, and ``handle.wait().read()`` returns them. For a stream,
                 pass a directory, a :class:`mrcore.View`, a :class:`mrcore.ForEachEpoch` or a
                 :class:`mrcore.StreamSink`.
@@ -3235,7 +3239,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         executor = with_limits(executor, workers, memory, run=run)
         _check_stream_options(Dataset.submit, stream)
-        write_options = WriteOptions(reducers, single, overwrite, resume, compression)
+        write_options = WriteOptions(reducers, single, overwrite, resume, compression, escape_formulas)
         if path is not None and not isinstance(path, str | bytes | os.PathLike):
             from mrcore.dataflow.streams import note_unused
             from mrcore.dataflow.unbounded.stream_ends import submit_to
@@ -3409,7 +3413,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Row methods, such as :meth:`tail`, turn lines, words and the values of :meth:`field` into rows. While these have
         one column, with that text or with text computed from it, they are written as text, and null as an empty line.
-        Other rows are written as the ``repr`` of a dict, with a note.
+        Other rows are written as the ``repr`` of a dict, with a note, and are refused under a name such as ``out.csv``.
 
         Example:
             >>> from pathlib import Path
@@ -3439,7 +3443,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         memory: int | str | None = None,
         run: Literal[True] = True,
         compression: str = "auto",
-        escape_formulas: bool = False,
+        escape_formulas: bool | None = None,
         partition_by: Names = (),
     ) -> Result[T_co]: ...
     @overload
@@ -3456,7 +3460,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         workers: int | None = None,
         memory: int | str | None = None,
         compression: str = "auto",
-        escape_formulas: bool = False,
+        escape_formulas: bool | None = None,
         **stream: Unpack[StreamOptions],
     ) -> StreamResult: ...
     def write_tsv(
@@ -3473,7 +3477,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         memory: int | str | None = None,
         run: bool = True,
         compression: str = "auto",
-        escape_formulas: bool = False,
+        escape_formulas: bool | None = None,
         partition_by: Names = (),
         **stream: Any,
     ) -> Result[T_co] | Sink | StreamResult:
@@ -3487,8 +3491,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         Args:
             path: the output directory, which gets part files, ``_manifest.json`` and ``_SUCCESS``. The output is a
                 single file instead if you pass ``single``, or a name such as ``out.tsv`` or ``out.gz``.
-            reducers: the number of part files after a shuffle; by default one per 256 MiB of input, rounded to a power
-                of two.
+            reducers: the number of part files. By default, a job with a shuffle writes one per 256 MiB of input,
+                rounded to a power of two, and any other job writes one per map task.
             split: bytes per map task, as a number or as text such as ``"64MiB"``; or ``"file"`` for one task per file.
             single: write one file, in the order of :meth:`collect`.
             overwrite: replace existing output.
@@ -3498,11 +3502,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 ``executor``, ``workers``, ``memory`` and ``split`` to ``mr.run()``.
             compression: ``"gzip"``, ``"zstd"``, ``"bzip2"``, ``"xz"``, ``"lz4"`` or ``"none"``. With ``"auto"``, the
                 suffix of a single file selects the codec, and part files are uncompressed.
-            escape_formulas: prevent CSV injection: put ``'`` before text that a spreadsheet would run as a formula,
-                which begins with ``=``, ``+``, ``-``, ``@``, TAB or CR. Negative numbers are unchanged.
+            escape_formulas: which cells get a leading ``'``, which prevents CSV injection. By default, those of a
+                single file that a spreadsheet would run as a function, reference or command; a note counts them. With
+                False, none. With True, in any output, all that begin with ``=``, ``+``, ``-``, ``@``, TAB or CR, except
+                negative numbers.
             partition_by, stream: as for :meth:`write_csv`. With ``partition_by``, pairs are written as rows.
 
         Raises:
+            UsageError: the file's name states another format, such as ``out.parquet``.
             OutputExistsError: the output already exists, or the path is not writable.
             UserCodeError: one of your functions failed, or an element is not a pair.
             SerializationError: a function or a value cannot be pickled.
@@ -3537,7 +3544,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         memory: int | str | None = None,
         run: Literal[True] = True,
         compression: str = "auto",
-        escape_formulas: bool = False,
+        escape_formulas: bool | None = None,
     ) -> Result[T_co]: ...
     @overload
     def write_csv(
@@ -3553,7 +3560,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         workers: int | None = None,
         memory: int | str | None = None,
         compression: str = "auto",
-        escape_formulas: bool = False,
+        escape_formulas: bool | None = None,
         **stream: Unpack[StreamOptions],
     ) -> StreamResult: ...
     def write_csv(
@@ -3571,14 +3578,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         memory: int | str | None = None,
         run: bool = True,
         compression: str = "auto",
-        escape_formulas: bool = False,
+        escape_formulas: bool | None = None,
         **stream: Any,
     ) -> Result[T_co] | Sink | StreamResult:
         """Writes rows as CSV. Each file begins with a header line.
 
         Null is an empty field, and the empty string is ``""``. A float is written as the shortest text that
-        round-trips. Values are written verbatim, so a spreadsheet evaluates text such as ``=1+1`` unless you pass
-        ``escape_formulas``.
+        round-trips. In a single file, text that a spreadsheet would run, such as ``=SUM(A1:A9)``, gets a leading
+        apostrophe unless you pass ``escape_formulas=False``.
 
         The other arguments, the result and the errors are the same as for :meth:`write_tsv`.
 
@@ -3849,7 +3856,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
-            >>> sales.write_ipc("sales.arrow", single=True).outputs
+            >>> sales.write_ipc("sales.arrow").outputs
             ('sales.arrow',)
         """
         executor = with_limits(executor, workers, memory, run=run)
@@ -3875,6 +3882,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         memory: int | str | None = None,
         run: bool = True,
         compression: str = "auto",
+        escape_formulas: bool | None = None,
         **stream: Any,
     ) -> Any:
         """Writes rows in any format of :func:`mrcore.read_files`. Everything else is as in :meth:`write_csv`.
@@ -3891,8 +3899,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         executor = with_limits(executor, workers, memory, run=run)
         _check_stream_options(Dataset.write_files, stream)
-        write_options = WriteOptions(reducers, single, overwrite, resume, compression, partition_by=partition_by)
-        sink = self._sink("write_files", output_format(format, path), path, write_options)
+        write_options = WriteOptions(reducers, single, overwrite, resume, compression, escape_formulas, partition_by)
+        form = output_format(format, path)
+        sink = self._sink("write_files", form, path, write_options, overrides_name=format is not None)
         return self._write(sink, executor, split, stream, run=run)
 
     def write_view(
@@ -4205,13 +4214,16 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             place = sink.place()
         return job_graph(end, options), options, [place]
 
-    def _sink(self, name: str, form: str, path: Path, write_options: WriteOptions) -> Sink:
+    def _sink(
+        self, name: str, form: str, path: Path, write_options: WriteOptions, *, overrides_name: bool = False
+    ) -> Sink:
         """Validates the arguments of a write, and returns the sink that writes this dataset to ``path``.
 
         Args:
             name: the calling method, for error messages.
             form: the format, as in :class:`mrcore.plan.nodes.Write`; ``tsv`` also accepts rows. If it is empty, the
                 file name selects the format.
+            overrides_name: whether ``form`` applies even if the file name states another format.
         """
         from mrcore.plan.writes import write_of
         from mrcore.runtime.sinks.names import target_of
@@ -4229,7 +4241,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             # Parquet and Arrow would hold numbers of unknown type as text.
             if (rows := self._rows(needs_types=form in ("csv", "tsv", "jsonl"))).plan is self._plan:
                 raise unknown_schema_error(name, self._plan)
-            return rows._sink(name, form, path, write_options)
+            return rows._sink(name, form, path, write_options, overrides_name=overrides_name)
         if by and write_options.single:
             raise UsageError(
                 "partition_by cannot be combined with single=True, because partitioned output is a directory of files"
@@ -4243,8 +4255,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             is_partitioned=bool(by),
             is_stream=not self._plan.is_bounded,
         )
-        if not form and columns is None:
-            target.check_pairs("call named() to convert the pairs to rows, or write_tsv() for tab-separated lines")
+        if not form and columns is None and target.format not in ("", "tabs"):
+            return self._sink(name, target.format, path, write_options)
         if form in ("", "tsv"):
             if columns is None:
                 form = "tsv"  # pairs, as "key TAB value" lines
@@ -4252,11 +4264,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 form = "tabs"  # tab-separated rows
             else:
                 form = target.format or "tabs"
+        if not overrides_name:
+            target.check_name(form, _writer_advice(target.format))
         elements = self._plan
         if form == "text" and may_have_rows(elements):
             from mrcore.plan.row_lines import for_write_text
 
-            elements, columns = for_write_text(elements)
+            elements, columns = for_write_text(elements, target.path if target.format else b"")
         end = write_of(
             elements,
             form,
@@ -4322,6 +4336,12 @@ def _dataset_of(method: str, argument: Any) -> Dataset[Any]:
         dataset = Dataset(plan)
     dataset._refuse_estimate()
     return dataset
+
+
+def _writer_advice(form: str) -> str:
+    """Returns the advice to call the method that writes a format, such as ``call write_ipc()``."""
+    method = FORMATS[form].method if form in FORMATS else "tsv"
+    return f"call write_{method or 'files'}()"
 
 
 def _partition_columns(partition_by: Any) -> tuple[str, ...]:

@@ -55,6 +55,7 @@ class RunOptions(TypedDict, total=False):
     timeout: float | None
     resources: Mapping[str, Any] | None
     output_compression: str
+    escape_formulas: bool | None
     errors: str | None
 
 
@@ -90,6 +91,7 @@ def run(
     timeout: float | None = None,
     resources: Mapping[str, Any] | None = None,
     output_compression: str = "auto",
+    escape_formulas: bool | None = None,
     errors: str | None = None,
 ) -> JobResult: ...
 @explains_calls()
@@ -114,6 +116,7 @@ def run(
     timeout: float | None = None,
     resources: Mapping[str, Any] | None = None,
     output_compression: str = "auto",
+    escape_formulas: bool | None = None,
     all_files: bool = False,
     errors: str | None = None,
 ) -> Any:
@@ -133,8 +136,8 @@ def run(
         job: a subclass of :class:`MapReduce`, an instance of one, or a list of sinks created with ``run=False``.
         inputs: files, directories, glob patterns, or ``-`` for standard input.
         output: the output directory, which gets part files, ``_manifest.json`` and ``_SUCCESS``. The output is a single
-            file instead if you pass ``single``, or a name such as ``out.tsv``. With None, the pairs stay in memory, and
-            ``result.read()`` returns them.
+            file instead if you pass ``single``, or a name such as ``out.tsv`` or ``out.jsonl``. With None, the pairs
+            stay in memory, and ``result.read()`` returns them.
         reducers: the number of part files; by default one per 256 MiB of input, rounded to a power of two. With 0, only
             ``map`` runs, and each map task writes its own part file, in input order.
         executor: where the job runs, such as :class:`mrcore.Inline` or :class:`mrcore.Cluster`; by default
@@ -155,6 +158,7 @@ def run(
             :class:`mrcore.Local`. ``resources`` also overrides the attribute of the job's class.
         output_compression: how to compress the output, such as ``"gzip"``; see ``compression`` in
             :meth:`mrcore.Dataset.write_tsv`.
+        escape_formulas: as for :meth:`mrcore.Dataset.write_tsv`.
         errors: how to handle bytes that are invalid in the class's ``encoding``, as for :func:`mrcore.read_text`. It
             overrides the class's attribute ``errors``.
 
@@ -358,10 +362,12 @@ def _plan_class_job(
         spelling = PYTHON._replace(output="output=", compression="output_compression={!r}")
         compression = run_options.get("output_compression", "auto")
         target = target_of(output_path(output), spelling, single=single, resume=resume, compression=compression)
-        target.check_pairs("name the output *.tsv, or write rows with a Dataset", may_refuse=not single)
+        form = "jsonl" if target.format == "jsonl" else "tsv"
+        target.check_name(form, "write rows with a Dataset")
+        text = target.text_options(form, escape_formulas=run_options.get("escape_formulas"))
         overwrite = run_options.get("overwrite", False)
         sink = sink_at(output, single=target.single, overwrite=overwrite, resume=target.resume, spelling=spelling)
-        end = Write(plan, single=target.single, partitions=reducers or None, text=target.text_options("tsv"))
+        end = Write(plan, form, single=target.single, partitions=reducers or None, text=text)
     executor = run_options.get("executor")
     job_executor = executor if isinstance(executor, Cluster | Dask | Ray) else local_of(executor)
     overrides: dict[str, Any] = {"resources": job.resources}

@@ -12,6 +12,7 @@ import msgspec
 from mrcore.base.notes import note
 from mrcore.engine.expr.expressions import Call, Col, Lit, columns_in
 from mrcore.engine.functions.implied_rows import WORD, TextOfRow, TextRow
+from mrcore.errors import UsageError, shown
 from mrcore.formats.row_form import Column
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
@@ -32,16 +33,23 @@ def as_text(plan: Node) -> Node:
     return nodes.Apply(plan, "map", TextOfRow(tuple(dict.fromkeys(column_names)), any(map(_was_bytes, branches))))
 
 
-def for_write_text(plan: Node) -> tuple[Node, tuple[Column, ...]]:
+def for_write_text(plan: Node, table_path: bytes) -> tuple[Node, tuple[Column, ...]]:
     """Returns the input and the columns of the sink of ``write_text()``, with a note if it gets other rows than text.
 
     The sink has a column if it can take the text from rows itself, which the kernels do for whole batches.
+
+    Args:
+        table_path: the output's path if its name states a format of tables, which such rows are not in; else empty.
     """
     if any(_are_rows(branch) and _text_column_of(branch) is None for branch in _branches_of(plan)):
-        note(
-            "write_text() writes each row as the repr of a Python dict: to write the values of one column, call "
-            "field('name') first; for whole rows, use write_jsonl() or write_csv()"
+        problem = "write_text() writes each row as the repr of a Python dict"
+        remedy = (
+            "to write the values of one column, call field('name') first; for whole rows, use write_jsonl() or "
+            "write_csv()"
         )
+        if table_path:
+            raise UsageError(f"{problem}, which is not the format in the name {shown(table_path)}: {remedy}")
+        note(f"{problem}: {remedy}")
         return plan, ()
     columns = columns_of(plan)
     if columns is None or columns[0].type not in _TEXT_TYPES or not plan.is_bounded:

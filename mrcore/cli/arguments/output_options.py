@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 
+from mrcore.errors import UsageError
 from mrcore.formats.registry import FORMATS
 
 OUTPUT_FORMATS = ("csv", "tsv", *[name for name in FORMATS if name != "csv"])
@@ -14,8 +15,8 @@ def add_output_format(group: argparse._ActionsContainer) -> None:
     group.add_argument(
         "--to",
         choices=OUTPUT_FORMATS,
-        help="output format. Table rows default to the format in the file name, or csv. Counts and key-value pairs "
-        "default to tsv",
+        help="output format (default: the format in the file name; otherwise csv for table rows, and tsv for counts "
+        "and key-value pairs)",
     )
     group.add_argument(
         "--plain-types",
@@ -25,6 +26,12 @@ def add_output_format(group: argparse._ActionsContainer) -> None:
     )
     add_output_compression(group)
     add_escape_formulas(group)
+    group.add_argument(
+        "--no-escape-formulas",
+        action="store_true",
+        help="write every cell exactly (default: in a single CSV or TSV file, put an apostrophe before text that a "
+        "spreadsheet would run, such as =SUM(A1:A9))",
+    )
     add_raw_control_chars(group)
 
 
@@ -43,9 +50,18 @@ def add_escape_formulas(group: argparse._ActionsContainer) -> None:
     group.add_argument(
         "--escape-formulas",
         action="store_true",
-        help="put an apostrophe before CSV or TSV text that starts with =, +, - or @, so that spreadsheets do not run "
-        "it as a formula",
+        help="put an apostrophe before all CSV or TSV text that starts with =, +, - or @, so that no spreadsheet takes "
+        "it for a formula",
     )
+
+
+def escape_formulas_in(arguments: argparse.Namespace) -> bool | None:
+    """Returns the options of :func:`add_output_format` as the ``escape_formulas`` of a write method."""
+    if arguments.escape_formulas and arguments.no_escape_formulas:
+        raise UsageError("--escape-formulas and --no-escape-formulas contradict each other: remove one of them")
+    if arguments.no_escape_formulas:
+        return False
+    return True if arguments.escape_formulas else None
 
 
 def add_raw_control_chars(group: argparse._ActionsContainer) -> None:

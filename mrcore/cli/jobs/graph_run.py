@@ -10,6 +10,7 @@ from mrcore.base.urls import is_url
 from mrcore.cli.arguments.encoding_options import decoding_in
 from mrcore.cli.arguments.input_options import input_paths
 from mrcore.cli.arguments.options import check_input_and_output, options_of, resolve_dash_output
+from mrcore.cli.arguments.output_options import escape_formulas_in
 from mrcore.cli.arguments.server_options import names_server
 from mrcore.cli.printing.output import check_open, write_note, write_out
 from mrcore.errors import UsageError, shown
@@ -138,6 +139,8 @@ def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) ->
     if isinstance(elements, Size):
         if arguments.to is not None:
             raise UsageError(f"--to {arguments.to} does not apply to a single number: remove it")
+        if sink is not None:
+            arguments.target.check_name("text")
         return elements
     if sink is None:
         return Collect(elements)
@@ -153,7 +156,9 @@ def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) ->
     columns = columns_of(elements)
     if columns is not None:
         form = "tabs" if form == "tsv" else form or target.format or "csv"
-    text_options = target.text_options(form, escape_formulas=arguments.escape_formulas)
+    if arguments.to is None:
+        target.check_name(form)
+    text_options = target.text_options(form, escape_formulas=escape_formulas_in(arguments))
     if form in COLUMNAR:
         refuse_terminal(sink, COLUMNAR[form].title)
     return write_of(
@@ -187,17 +192,17 @@ def _rows_of_values(values: Node, arguments: argparse.Namespace) -> Node:
 def _output_for_pairs(pairs: Node, arguments: argparse.Namespace, target: Target) -> tuple[Node, str]:
     """Returns the plan node and the format for writing pairs. Counts become rows if a table format is requested."""
     key_column = key_column_of(arguments)
-    form = arguments.to or (target.format if key_column and target.format in COLUMNAR else "")
-    if not form:
-        alternative = "--to jsonl" if key_column is None else "--to " + target.format
-        target.check_pairs(f"choose the format with --to tsv or {alternative}")
-    if form in ("", "tsv") or (key_column is None and form == "jsonl"):
-        return pairs, form or "tsv"
+    form = arguments.to or target.format
+    if form in ("", "tsv", "tabs"):
+        return pairs, "tsv"
+    if key_column is None and form == "jsonl":
+        return pairs, form
     if key_column is None:
-        remedy = "write --to tsv or --to jsonl"
+        request = f"--to {form}" if arguments.to else shown(target.path)
+        remedy = "write --to tsv or --to jsonl" if arguments.to else "name it *.tsv or *.jsonl, or add --to tsv"
         if arguments.verb == "run":
             remedy += ", or return rows by calling named()"
-        raise UsageError(f"--to {form} requires rows, but the result is key-value pairs: {remedy}")
+        raise UsageError(f"{request} requires rows, but the result is key-value pairs: {remedy}")
     from mrcore.engine.functions.count_rows import CountRow
 
     return Apply(pairs, "map", CountRow(key_column)), form

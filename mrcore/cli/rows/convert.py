@@ -11,7 +11,7 @@ from mrcore.cli.arguments.server_options import add_server_output, names_server
 from mrcore.cli.parser import Commands
 from mrcore.cli.rows.row_steps import STEPS_HELP, add_row_steps, check_row_steps, needs_all_rows, with_row_steps
 from mrcore.cli.text.follow import add_follow, check_follows, run_stream
-from mrcore.errors import InputError, shown
+from mrcore.errors import InputError, UsageError, shown
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -31,8 +31,8 @@ _NOTES = f"""\
 {STEPS_HELP}
 With --follow, you can use --where and --select, but not --unique, --sort or --sample.
 
-With --sort, an output directory gets a single sorted file. If you ask for several files with -R, each file is sorted
-separately.
+With -R, the rows are divided evenly among that many files, in order. With --sort, an output directory gets a single
+sorted file. If you ask for several files with -R, each file is sorted separately.
 """
 
 
@@ -72,6 +72,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if inputs and arguments.output is None and _is_missing_local_path(last) and not _is_missing_local_path(inputs[0]):
         command = shlex.join(["mrcore", "convert", "-o", last, *inputs[:3]]) + (" ..." if len(inputs) > 3 else "")
         raise InputError(f"no such input: {shown(last)}: name the output with -o, as in: {command}")
+    _check_file_count(arguments)
     table = rows_of(arguments, arguments.where)
     if not (arguments.where or arguments.select or needs_all_rows(arguments)):
         return run_native(_preserve_number_text(table, arguments), arguments, closed)
@@ -81,6 +82,19 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if arguments.sort and arguments.reducers is None:
         arguments.reducers = 1  # each part is sorted on its own
     return run_native(_preserve_number_text(rows.plan, arguments), arguments, closed)
+
+
+def _check_file_count(arguments: argparse.Namespace) -> None:
+    """Rejects ``-R`` for an output that is one file, unless it sets the partitions of a sort or of ``--unique``."""
+    from mrcore.runtime.sinks.names import names_a_file
+
+    if (arguments.reducers or 0) < 2 or arguments.sort or arguments.unique:
+        return
+    if arguments.output in (None, "-") or arguments.single or names_a_file(os.fsencode(arguments.output)):
+        raise UsageError(
+            f"-R {arguments.reducers} asks for several files, but the output is one: write to a directory with "
+            "-o DIR/ and without --single, or remove -R"
+        )
 
 
 def _preserve_number_text(rows: Node, arguments: argparse.Namespace) -> Node:

@@ -151,7 +151,7 @@ def _print(records: list[dict[str, Any]], arguments: argparse.Namespace) -> None
         if arguments.escape_formulas:
             from mrcore.formats.csv.formulas import FormulaEscaper
 
-            pieces = [FormulaEscaper("csv").feed(b"".join(pieces))]
+            pieces = list(FormulaEscaper("csv", is_strict=True).escape(pieces))
         write_pieces(pieces, is_raw=arguments.raw_control_chars)
 
 

@@ -1,79 +1,98 @@
 """Escapes the cells of CSV and TSV that a spreadsheet would run as formulas (CSV injection, CWE-1236).
 
-Such a cell begins with TAB or CR, or with ``=``, ``+``, ``-`` or ``@``, which may be full-width or follow whitespace.
-It is prefixed with an apostrophe. Negative numbers are left unchanged. Escaping is applied to the finished output
-lines, so it works alike for headers and rows, for all types, and for native code and Python functions.
+Such a cell is prefixed with an apostrophe. ``csrc/formats/mr_formulas.h`` states the default rule and the strict rule.
+Escaping is applied to the finished output lines, so it works alike for headers and rows, for all types, and for native
+code and Python functions.
 """
 
 from __future__ import annotations
 
-import re
+import itertools
+import os
 
-_BLANK = rb"[ \n\v\f]|\xc2[\x85\xa0]|\xe2\x80[\x80-\x8b\xa8\xa9\xaf]|\xe3\x80\x80|\xef\xbb\xbf"
-_SIGN = rb"[=+\-@\t\r]|\xef\xbc[\x9d\x8b\x8d\xa0]"
-_FORMULA = re.compile(rb"(?>%s)*+(?:%s)" % (_BLANK, _SIGN))
-_NUMBER = re.compile(rb"-(?:(?:[0-9]++\.?[0-9]*+|\.[0-9]++)(?:[eE][+-]?[0-9]++)?|inf)")
-_CANDIDATE_FIELD = rb"(?<![^%(ends)s])(?:%(quoted)s[ \v\f=+\-@\t\r\"\xc2\xe2\xe3\xef](?<![%(ends)s])[^%(ends)s]*+)"
-"""Matches fields that may be formulas. It also matches all quoted fields, so that a search never starts inside one."""
-_QUOTED = rb'"[^"]*+(?>""[^"]*+)*+"|'
-_CELLS = {
-    "csv": _CANDIDATE_FIELD % {b"ends": rb",\n", b"quoted": _QUOTED},
-    "tabs": _CANDIDATE_FIELD % {b"ends": rb"\t\n", b"quoted": _QUOTED},
-    # Pairs have no quotes, and a CR in them begins a row.
-    "tsv": _CANDIDATE_FIELD % {b"ends": rb"\t\n\r", b"quoted": b""},
-}
+from mrcore.kernels.formats.formulas import MARKS, find_formulas
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+_WINDOW_BYTES = 256 << 10  # small enough to stay in the processor's cache between the read and the search
 
 
 class FormulaEscaper:
-    """Escapes spreadsheet formulas in CSV or TSV that arrives in pieces, which may end in the middle of a row.
+    """Escapes spreadsheet formulas in CSV or TSV that arrives in pieces, which may end in the middle of a cell.
 
     Args:
         form: ``csv`` or ``tabs`` for rows, ``tsv`` for pairs.
+        is_strict: whether to apply the strict rule instead of the default rule.
+
+    Attributes:
+        count: the number of cells that were escaped so far.
     """
 
-    def __init__(self, form: str) -> None:
-        self._cells = re.compile(_CELLS[form])
+    def __init__(self, form: str, *, is_strict: bool) -> None:
+        self.count = 0
+        self._delimiter = ord("," if form == "csv" else "\t")
         self._has_quotes = form != "tsv"
-        self._partial_row = bytearray()
-        self._is_in_quotes = False  # whether the text so far ends inside quotes
+        self._is_strict = is_strict
+        self._pending = bytearray()  # begins with a cell that was incomplete at the last search
+        self._searched_bytes = 0  # the size of that cell at the time
+
+    def escape(self, pieces: Iterable[bytes]) -> Iterator[bytes]:
+        """Yields the escaped text of pieces that together are whole rows."""
+        yield from map(self.feed, pieces)
+        yield self.flush()
 
     def feed(self, piece: bytes | memoryview) -> bytes:
-        """Returns the escaped rows that this piece completes, and buffers the rest."""
-        text = bytes(piece)
-        end = self._last_row_end(text)
-        rows = b""
-        if end:
-            rows = bytes(self._partial_row) + text[:end]
-            self._partial_row = bytearray()
-        self._partial_row += text[end:]
-        return self._cells.sub(_escape, rows)
+        """Returns escaped cells, and buffers the rest of the text."""
+        if not self._pending:
+            return self._escape_complete_cells(bytes(piece))
+        self._pending += piece
+        if len(self._pending) < 2 * self._searched_bytes:  # or a very long cell would take quadratic time
+            return b""
+        return self.flush()
 
-    def _last_row_end(self, text: bytes) -> int:
-        """Returns the offset after the last unquoted newline in a piece, or 0. Updates the quote state."""
-        if not self._has_quotes:
-            return text.rfind(b"\n") + 1
-        self._is_in_quotes ^= text.count(b'"') % 2 == 1
-        is_in_quotes = self._is_in_quotes
-        end = len(text)
-        while (newline := text.rfind(b"\n", 0, end)) >= 0:
-            is_in_quotes ^= text.count(b'"', newline, end) % 2 == 1
-            if not is_in_quotes:
-                break
-            end = newline
-        return newline + 1
+    def flush(self) -> bytes:
+        """Returns the complete cells that are still buffered, escaped."""
+        return self._escape_complete_cells(bytes(self._pending))
+
+    def may_change(self, fd: int, size: int) -> bool:
+        """Whether a file of ``size`` bytes of whole rows has a formula, or a cell that is too long to tell."""
+        window = bytearray(min(size, _WINDOW_BYTES))
+        if not self._is_strict and not _has_mark(fd, size, window):
+            return False
+        start = 0
+        while start < size and (read_bytes := os.preadv(fd, [window], start)):
+            offsets, end = self._find(memoryview(window)[:read_bytes])
+            if offsets or not end:
+                return True
+            start += end
+        return False
+
+    def _find(self, text: bytes | memoryview) -> tuple[list[int], int]:
+        return find_formulas(text, self._delimiter, self._has_quotes, self._is_strict)
+
+    def _escape_complete_cells(self, text: bytes) -> bytes:
+        offsets, end = self._find(text)
+        self._pending = bytearray(text[end:])
+        self._searched_bytes = len(self._pending)
+        self.count += len(offsets)
+        return b"'".join([text[start:stop] for start, stop in itertools.pairwise([0, *offsets, end])])
 
 
-def escape_name(name: str) -> str:
+def escape_name(name: str, *, is_strict: bool = True) -> str:
     """Returns a column name with a leading apostrophe if a spreadsheet would run it as a formula."""
-    return f"'{name}" if _is_formula(name.encode()) else name
+    from mrcore.formats.csv.csv_header import encode_row
+
+    escaper = FormulaEscaper("csv", is_strict=is_strict)
+    escaper.feed(encode_row([name], b","))
+    return f"'{name}" if escaper.count else name
 
 
-def _escape(match: re.Match[bytes]) -> bytes:
-    """Returns the matched field, with an apostrophe inserted after any opening quote if it is a formula."""
-    cell = match[0]
-    start = int(cell.startswith(b'"'))  # spreadsheets treat this as quoting, even in TSV pairs
-    return cell[:start] + b"'" + cell[start:] if _is_formula(cell[start:]) else cell
-
-
-def _is_formula(text: bytes) -> bool:
-    return _FORMULA.match(text) is not None and _NUMBER.fullmatch(text) is None
+def _has_mark(fd: int, size: int, window: bytearray) -> bool:
+    """Whether a file has a byte that formulas need. Most tables have none, and this is faster than finding cells."""
+    for start in range(0, size, _WINDOW_BYTES):
+        read_bytes = os.preadv(fd, [window], start)
+        if any(window.find(mark, 0, read_bytes) >= 0 for mark in MARKS):
+            return True
+    return False

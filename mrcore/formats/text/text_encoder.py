@@ -27,18 +27,18 @@ class TextEncoder:
         if options.formulas:
             from mrcore.formats.csv.formulas import FormulaEscaper
 
-            self._escaper = FormulaEscaper(options.formulas)
+            self._escaper = FormulaEscaper(options.formulas, is_strict=options.is_strict)
         self._compressor = Compressor(options.compression) if options.compression else None
         self._is_empty = True
 
     def feed(self, text: bytes | memoryview) -> Iterator[bytes]:
         """Consumes a piece of text, and yields the encoded bytes that are ready to be written."""
-        text = text if self._escaper is None else self._escaper.feed(text)
-        self._is_empty &= not text
-        yield from (bytes(text),) if self._compressor is None else self._compressor.feed(text)
+        return self._compress(text if self._escaper is None else self._escaper.feed(text))
 
     def finish(self, *, is_last: bool = True) -> Iterator[bytes]:
         """Yields the buffered bytes, followed by the file's trailer if this is the last range of the file."""
+        if self._escaper is not None and (rest := self._escaper.flush()):
+            yield from self._compress(rest)
         if self._compressor is not None:
             yield from self._compressor.flush()
             if is_last:
@@ -49,6 +49,10 @@ class TextEncoder:
         for piece in pieces:
             yield from self.feed(piece)
         yield from self.finish()
+
+    def _compress(self, text: bytes | memoryview) -> Iterator[bytes]:
+        self._is_empty &= not text
+        yield from (bytes(text),) if self._compressor is None else self._compressor.feed(text)
 
 
 @contextlib.contextmanager

@@ -16,3 +16,19 @@ class TextOptions(msgspec.Struct, frozen=True, array_like=True):
 
     formulas: str = ""
     compression: str = ""
+
+    @property
+    def is_strict(self) -> bool:
+        """Whether formulas are escaped by the strict rule, which the user has asked for."""
+        return True
+
+
+class DefaultEscaping(TextOptions, frozen=True):
+    """The options of a single file whose formulas are escaped by the default rule.
+
+    The driver applies them, so they are never part of a task's spec or of a stream's state.
+    """
+
+    @property
+    def is_strict(self) -> bool:
+        return False

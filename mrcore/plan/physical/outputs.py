@@ -81,6 +81,11 @@ class Lines(Operator, msgspec.Struct, frozen=True):
         return self.format == "text" and bool(self.columns)
 
     @property
+    def is_compressed(self) -> bool:
+        """Whether the text is compressed."""
+        return self.text is not None and bool(self.text.compression)
+
+    @property
     def table(self) -> TableForm | None:
         """The format and schema for pyarrow to write, or None unless the files are Parquet or Arrow."""
         return TableForm(self.format, self.columns) if self.format in COLUMNAR else None

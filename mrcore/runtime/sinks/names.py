@@ -14,8 +14,8 @@ from mrcore.base.tuples import NamedTuple
 from mrcore.base.urls import checked_url, is_url, refuse_url
 from mrcore.errors import OutputExistsError, UsageError, did_you_mean, shown
 from mrcore.formats.discovery.paths import remember_flag_like_names
-from mrcore.formats.registry import COLUMNAR, SUFFIXES
-from mrcore.formats.text.text_options import TextOptions
+from mrcore.formats.registry import COLUMNAR, FORMATS, SUFFIXES
+from mrcore.formats.text.text_options import DefaultEscaping, TextOptions
 from mrcore.runtime.sinks.spelling import COMMAND
 from mrcore.storage.inputs.remote_files import dataset_of
 
@@ -25,37 +25,9 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.single import DescriptorSink, FileSink
     from mrcore.runtime.sinks.spelling import Spelling
 
-FILE_ENDINGS = tuple(
-    b"." + ending
-    for ending in (
-        b"bz2",
-        b"csv",
-        b"gz",
-        b"html",
-        b"json",
-        b"jsonl",
-        b"log",
-        b"md",
-        b"ndjson",
-        b"parquet",
-        b"tab",
-        b"text",
-        b"tsv",
-        b"txt",
-        b"xml",
-        b"xz",
-        b"zip",
-        b"zst",
-    )
-)
-"""The extensions that make an output a single file, unless it is an existing directory or ends in a slash.
-
-The list must not grow, because users' programs rely on other names being directories.
-"""
-
-_FORMATS = {**SUFFIXES, b".tsv": "tabs", b".tab": "tabs"}
 COMPRESSIONS = ("auto", "none", "gzip", "zstd", "bzip2", "xz", "lz4")
 
+_FORMATS = {**SUFFIXES, b".tsv": "tabs", b".tab": "tabs"}
 _COMPRESSED = {
     b".gz": "gzip", b".gzip": "gzip", b".bgz": "gzip", b".zst": "zstd", b".zstd": "zstd", b".bz2": "bzip2",
     b".xz": "xz", b".lz4": "lz4",
@@ -64,12 +36,17 @@ _UNWRITABLE = (
     b".7z", b".br", b".deflate", b".lz", b".lzma", b".lzo", b".rar", b".snappy", b".sz", b".tar", b".tbz2", b".tgz",
     b".txz", b".tzst", b".z", b".zip",
 )  # fmt: skip
-_UNSUPPORTED_FORMAT_ADVICE = {
-    **dict.fromkeys((b".xlsx", b".xls", b".ods"), "name it *.csv, which spreadsheets open"),
-    **dict.fromkeys((b".avro", b".db", b".duckdb", b".h5", b".orc", b".pkl", b".sqlite"), "name it *.parquet or *.csv"),
-}
-_WRITERS = ("csv", "tsv", "jsonl", "parquet", "ipc")
-_METHODS = {"tabs": "tsv", "arrow": "ipc"}  # format -> suffix of its write_*() method, where they differ
+_SPREADSHEETS = (b".ods", b".xls", b".xlsb", b".xlsm", b".xlsx")
+_BINARY_FORMATS = (
+    *_SPREADSHEETS, b".avro", b".docx", b".dta", b".duckdb", b".h5", b".hdf5", b".msgpack", b".npz", b".orc", b".pdf",
+    b".pickle", b".pkl", b".rds", b".sas7bdat", b".sav", b".sqlite", b".sqlite3", b".tfrecord",
+)  # fmt: skip
+"""The formats that mrcore never writes."""
+_OTHER_FORMATS = (b".db", b".htm", b".html", b".md", b".npy", b".xml", b".yaml", b".yml")
+"""The formats that mrcore cannot make of rows or pairs, although lines of text or token IDs may be in them."""
+_FILE_ENDINGS = (*_FORMATS, *_COMPRESSED, *_UNWRITABLE, *_BINARY_FORMATS, *_OTHER_FORMATS, b".log", b".text", b".txt")
+"""The extensions that make an output a single file, unless it is an existing directory or ends in a slash."""
+_EXTENSIONS = {"tabs": "tsv", "text": "txt"}  # format -> its usual extension, where they differ
 
 
 class Target(NamedTuple):
@@ -80,20 +57,54 @@ class Target(NamedTuple):
         single: whether it is a single file rather than a directory.
         resume: whether to resume an interrupted job there.
         compression: the compression of the file or the parts; empty for none.
-        format: the format that the file name implies, as in :class:`mrcore.plan.nodes.Write`; empty if it implies none.
+        extension: the extension of a single file in lower case, without that of a compression; empty for a directory.
     """
 
     path: bytes
     single: bool
     resume: bool
     compression: str
-    format: str
+    extension: bytes
     spelling: Spelling
 
-    def text_options(self, form: str, *, escape_formulas: bool = False) -> TextOptions | None:
+    @property
+    def format(self) -> str:
+        """The format that the file name states, as in :class:`mrcore.plan.nodes.Write`, or empty."""
+        return _FORMATS.get(self.extension, "")
+
+    def check_name(self, form: str, alternative: str = "") -> None:
+        """Raises ``UsageError`` if the file name states another format than the one that will be written.
+
+        Callers omit this check if the user has chosen the format with an option.
+
+        Args:
+            form: the format to write, as in :class:`mrcore.plan.nodes.Write`. Lines of text fit any format of text.
+                Empty for copied records, which only have to be in a format that mrcore writes.
+            alternative: another remedy than renaming, for a name that states a format that mrcore writes.
+        """
+        remedy = f"name it *.{_EXTENSIONS.get(form, form)}" if form else "give it the extension of the input"
+        if self.extension in _BINARY_FORMATS or (self.extension in _OTHER_FORMATS and form not in ("", "text")):
+            if self.extension in _SPREADSHEETS and form in ("csv", "tabs", "tsv"):
+                remedy += ", which spreadsheets open"
+            raise UsageError(
+                f"cannot write the result as a {self.extension.decode()} file: {shown(self.path)}: {remedy}"
+            )
+        if form == "text":
+            fits = self.format not in COLUMNAR
+        else:
+            fits = not form or self.format in ("", "tabs" if form == "tsv" else form)
+        if not fits:
+            problem = f"cannot write {_title_of(form)} to a file that is named as {_title_of(self.format)}"
+            if alternative:
+                remedy = f"{alternative}, or {remedy}"
+            raise UsageError(f"{problem}: {shown(self.path)}: {remedy}")
+
+    def text_options(self, form: str, *, escape_formulas: bool | None = None) -> TextOptions | None:
         """Returns the compression and formula escaping for output in format ``form``, or None if neither applies.
 
-        In the Python API, also shows a note if the file name implies a different format.
+        Args:
+            escape_formulas: True for the strict rule, and False for no escaping. With None, the default rule applies
+                to a single file of CSV or TSV. Pairs are such a table only if the file's name says so.
 
         Raises:
             UsageError: the format does not support compression or formula escaping.
@@ -106,25 +117,19 @@ class Target(NamedTuple):
             remedy = f"name it *.{form}, or write it uncompressed with {self.spelling.compression.format('none')}"
             combination = f"{COLUMNAR[form].title} files compressed as a whole with {self.compression}"
             raise UsageError(f"{combination} cannot be opened by readers of that format: {remedy}")
-        if self.format not in ("", form) and form not in ("tsv", "text") and self.spelling.output != COMMAND.output:
-            actual_format, implied_format = (_METHODS.get(name, name) for name in (form, self.format))
-            remedy = f"call write_{implied_format}() for that format" if implied_format in _WRITERS else "rename it"
-            note(f"{shown(self.path)} is written as {actual_format.upper()}, despite its name: {remedy}")
+        is_table = (self.format if form == "tsv" else form) in ("csv", "tabs")
+        if escape_formulas is None and is_table and self.single and self.path:
+            return DefaultEscaping(form, self.compression)
         if not escape_formulas and not self.compression:
             return None
         return TextOptions(form if escape_formulas else "", self.compression)
 
-    def check_pairs(self, remedy: str, *, may_refuse: bool = True) -> None:
-        """Shows a note if the file name implies a row format, although the result is ``key TAB value`` lines.
 
-        Raises:
-            UsageError: the name implies a columnar format, and ``may_refuse`` is set.
-        """
-        if self.format in COLUMNAR and may_refuse:
-            problem = f"{COLUMNAR[self.format].title} needs columns, but the result has pairs"
-            raise UsageError(f"{problem}: {shown(self.path)}: {remedy}")
-        if self.format not in ("", "tabs"):
-            note(f"{shown(self.path)} is written as key TAB value lines, despite its name: {remedy}")
+def _title_of(form: str) -> str:
+    """Returns the name of a format in messages."""
+    if form in FORMATS:
+        return FORMATS[form].title
+    return {"tabs": "TSV", "tsv": "key TAB value lines", "text": "lines of text"}[form]
 
 
 def target_of(
@@ -166,22 +171,6 @@ def target_of(
             note(f"{shown(path)} is one file, which cannot be resumed: for a directory, name it {shown(path)}/")
         single = True
         resume = False
-    name = os.path.basename(path).lower()
-    stem, extension = os.path.splitext(name)
-    if (
-        not single
-        and infers_from_name
-        and extension in (*_FORMATS, *_COMPRESSED, *_UNWRITABLE)
-        and not os.path.lexists(path)
-    ):
-        note(f"{shown(path)} is a directory of part files: add {spelling.single} for one file")
-    if extension in _UNSUPPORTED_FORMAT_ADVICE and extension not in SUFFIXES and not os.path.isdir(path):
-        kind = "file" if single else "directory of part files"
-        problem = (
-            f"{shown(path)} is written as a {kind} whose format does not match its name, because mrcore writes no "
-            f"{extension.decode()} files"
-        )
-        note(f"{problem}: {_UNSUPPORTED_FORMAT_ADVICE[extension]}")
     if compression == "auto":
         compression = compression_of(path, spelling) if single else ""
     elif compression == "none":
@@ -190,9 +179,10 @@ def target_of(
         from mrcore.formats.codecs.compression import Compressor
 
         Compressor(compression)  # fail before the job starts if the library is missing
+    stem, extension = os.path.splitext(os.path.basename(path).lower() if single else b"")
     if extension in _COMPRESSED or extension in _UNWRITABLE:
         extension = os.path.splitext(stem)[1]
-    return Target(path, single, resume, compression, _FORMATS.get(extension, "") if single else "", spelling)
+    return Target(path, single, resume, compression, extension, spelling)
 
 
 def parts_sink(path: bytes, *, overwrite: bool, resume: bool, spelling: Spelling = COMMAND) -> ResumableSink:
@@ -221,7 +211,7 @@ def single_sink(
 
 def names_a_file(path: bytes) -> bool:
     """Whether a path implies a single file: it has a known extension and is not an existing directory."""
-    if not path.lower().endswith(FILE_ENDINGS):
+    if not path.lower().endswith(_FILE_ENDINGS):
         return False
     try:
         return not stat.S_ISDIR(os.stat(path).st_mode)

@@ -14,10 +14,27 @@ class Spelling(NamedTuple):
     resume: str
     tmp: str
     compression: str  # with {} for its value
-    formulas: str
+    formulas: str  # escapes formulas by the strict rule
+    exact_cells: str  # escapes none
 
 
-COMMAND = Spelling("-o", "--single", "--overwrite", "--resume", "--tmp", "--output-compression {}", "--escape-formulas")
+COMMAND = Spelling(
+    "-o",
+    "--single",
+    "--overwrite",
+    "--resume",
+    "--tmp",
+    "--output-compression {}",
+    "--escape-formulas",
+    "--no-escape-formulas",
+)
 PYTHON = Spelling(
-    "path=", "single=True", "overwrite=True", "resume=True", "tmp=", "compression={!r}", "escape_formulas=True"
+    "path=",
+    "single=True",
+    "overwrite=True",
+    "resume=True",
+    "tmp=",
+    "compression={!r}",
+    "escape_formulas=True",
+    "escape_formulas=False",
 )

@@ -21,20 +21,24 @@ import os
 from collections import deque
 from typing import Protocol
 
+from mrcore.base.notes import note
 from mrcore.engine.parts.text_part import read_range
 from mrcore.engine.spec import CopyText, PartWrite, TaskResult, TaskSpec, TextSource
+from mrcore.errors import shown
 from mrcore.executors.base import Step
 from mrcore.formats.codecs.compression import compressed
 from mrcore.formats.text.text_options import TextOptions
+from mrcore.runtime.sinks.single import FileSink
 from mrcore.runtime.stages.joined_parts import compressed_range_bytes, compression_specs, spans_of_pieces
 from mrcore.runtime.stages.stage_outputs import ranges_of, remove_file
 from mrcore.storage.filesystem.files import reading
+from mrcore.storage.inputs.mapped import open_input
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from mrcore.runtime.sinks.single import DescriptorSink, FileSink
+    from mrcore.runtime.sinks.single import DescriptorSink
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 COPIED_BYTES = 16 << 20  # the minimum per copy task: copying this much takes about as long as a step's overhead
@@ -67,7 +71,10 @@ def single_file(steps: StageSteps, stage: int, sink: FileSink | DescriptorSink) 
     options = TextOptions(compression=sink.compression) if lines is None or lines.text is None else lines.text
     if options.compression:
         file = _CompressedFile(steps, stage, file, options.compression)
-    return _EscapedFile(steps, file, options) if options.formulas else file
+    # The name of a pipe or a device, such as /dev/stdout, is no file that a spreadsheet will open.
+    if options.formulas and (options.is_strict or isinstance(sink, FileSink)):
+        return _EscapedFile(steps, file, sink, options)
+    return file
 
 
 class PlainFile:
@@ -132,24 +139,43 @@ class PlainFile:
 
 
 class _EscapedFile:
-    """Escapes formulas in this process, as the text arrives."""
+    """Escapes formulas in this process, as the text arrives, and counts them in a note.
 
-    def __init__(self, steps: StageSteps, output: SingleFile, options: TextOptions) -> None:
+    Searching here covers every writer of lines at once. A part without a formula is passed on as it is.
+    """
+
+    def __init__(
+        self, steps: StageSteps, output: SingleFile, sink: FileSink | DescriptorSink, options: TextOptions
+    ) -> None:
         from mrcore.formats.csv.formulas import FormulaEscaper
 
         self._disk = steps.execution.disk
         self._output = output
-        self._escaper = FormulaEscaper(options.formulas)
+        self._sink = sink
+        self._is_strict = options.is_strict
+        self._escaper = FormulaEscaper(options.formulas, is_strict=options.is_strict)
 
     def take(self, part: TaskResult) -> None:
-        self.write(read_range(part.output, 0, part.bytes_out))
-        remove_file(part.output, self._disk)
+        with open_input(part.output) as fd, reading(part.output):
+            may_change = self._escaper.may_change(fd, part.bytes_out)
+        if may_change:
+            self.write(read_range(part.output, 0, part.bytes_out))
+            remove_file(part.output, self._disk)
+        else:
+            self._output.take(part)
 
     def write(self, blocks: Iterable[bytes]) -> None:
-        self._output.write(map(self._escaper.feed, blocks))
+        self._output.write(self._escaper.escape(blocks))
 
     def finish(self) -> int:
-        return self._output.finish()
+        size = self._output.finish()
+        if (count := self._escaper.count) and not self._is_strict:
+            cells = "1 cell that a spreadsheet would run as a formula"
+            if count > 1:
+                cells = f"{count:,} cells that a spreadsheet would run as formulas"
+            remedy = f"for the exact text, pass {self._sink.spelling.exact_cells}"
+            note(f"escaped {cells}, with a leading apostrophe: {shown(self._sink.path or b'')}: {remedy}")
+        return size
 
 
 class _CompressedFile:

@@ -172,5 +172,5 @@ def grouping_of(stage: Stage) -> Grouping | None:
 def _is_only_concatenated(graph: StageGraph, index: int) -> bool:
     """Whether a stage's output is only concatenated, so that any number of reduce tasks may write it."""
     stage = graph.stages[index]
-    is_text = stage.lines is None or (stage.lines.table is None and stage.lines.text is None)
-    return is_text and stage.cell is None and not graph.readers[index]
+    is_text = stage.lines is None or (stage.lines.table is None and not stage.lines.is_compressed)
+    return is_text and stage.part_options is None and stage.cell is None and not graph.readers[index]

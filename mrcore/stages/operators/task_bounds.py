@@ -53,7 +53,7 @@ def shows_parts(stage: Stage) -> bool:
     emit = stage.emit
     if not isinstance(emit, Lines) or emit.format == "rows":
         return False
-    return not stage.ordered or emit.text is not None
+    return not stage.ordered or emit.is_compressed
 
 
 def _is_exact(aggregate: Operator | None) -> bool:

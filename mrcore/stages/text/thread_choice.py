@@ -92,7 +92,7 @@ def _obstacle_in_output(stage: Stage, sizing: Sizing) -> str:
     emit = stage.emit.then if isinstance(stage.emit, Top) else stage.emit
     if stage.cell is not None or stage.materialized_columns is not None:
         return "the result is cached or becomes a table"
-    if isinstance(emit, Lines) and (emit.text is not None or emit.format not in ("tsv", "text")):
+    if isinstance(emit, Lines) and (emit.is_compressed or stage.part_options or emit.format not in ("tsv", "text")):
         return "the result is compressed or converted"
     if isinstance(emit, Elements) and emit.limit is not None and not isinstance(stage.emit, Top):
         return "only the first keys are needed"

@@ -106,6 +106,11 @@ def test_compressed_parts_pass_inspection_and_the_list_of_skipped_rows_follows_i
         ("convert -o a.jsonl --escape-formulas", "remove it", "convert -o a.jsonl", "a.jsonl", JSON),
         ("run job.py:pairs -o a.parquet", "--to tsv", "run job.py:pairs -o a.parquet --to tsv", "a.parquet", COUNTS),
         ("run job.py:pairs -o a.txt --to csv", "--to tsv", "run job.py:pairs -o a.txt --to tsv", "a.txt", COUNTS),
+        ("run job.py:pairs -o a.csv", "name it *.tsv", "run job.py:pairs -o a.tsv", "a.tsv", COUNTS),
+        ("convert -o a.xlsx", "name it *.csv", "convert -o a.csv", "a.csv", CSV),
+        ("wordcount -o a.html", "name it *.tsv", "wordcount -o a.tsv", "a.tsv", COUNTS),
+        ("distinct -o a.parquet", "name it *.txt", "distinct -o a.txt", "a.txt", b"3\n"),
+        ("convert -R 2 -o a.csv", "with -o DIR/", "convert -R 2 -o a/", "a/part-00001", b"k,v\nb,2\n"),
         ("convert -o s3:/b/x.csv", "put ./ before it", "convert -o ./s3://b/x", "s3:/b/x/part-00000", CSV),
     ],
 )
@@ -134,11 +139,26 @@ def test_a_word_that_is_no_text_has_no_row_and_the_advice_works(shell):
     assert shell.run("wordcount", "--to", "tsv", "latin.txt").out == b"caf\xe9\t1\n"
 
 
-def test_counts_stay_lines_under_the_name_of_csv_and_a_note_says_how_to_get_it(shell, run):
-    assert b"with --to tsv or --to csv" in run("wordcount --single -o a.csv").err
-    assert run("wordcount -o b.csv --to csv").err == run("wordcount -o c.parquet --to tsv").err == b""
-    assert (shell.folder / "a.csv").read_bytes() == (shell.folder / "c.parquet").read_bytes() == COUNTS
-    assert (shell.folder / "b.csv").read_bytes() == b'word,count\n"a,1",1\n"b,2",1\n"k,v",1\n'
+def test_the_name_decides_the_format_of_counts_unless_an_option_does(shell, run):
+    outputs = ["a.CSV", "b.jsonl", "c.tsv", "d.parquet --to tsv", "e.xlsx --to csv"]
+    assert [run(f"wordcount -o {output}").err for output in outputs] == [b""] * 5
+    table = b'word,count\n"a,1",1\n"b,2",1\n"k,v",1\n'
+    lines = b"".join(b'{"word":"%s","count":1}\n' % word for word in sorted(CSV.split()))
+    texts = [(shell.folder / output.split()[0]).read_bytes() for output in outputs]
+    assert texts == [table, lines, COUNTS, COUNTS, table]
+
+
+def test_a_name_of_arrow_is_one_file(shell, run):
+    feather = pytest.importorskip("pyarrow.feather")
+    assert run("convert -o out.arrow").err == b""
+    assert feather.read_table(shell.folder / "out.arrow").to_pydict() == {"k": ["a", "b"], "v": [1, 2]}
+
+
+def test_convert_writes_the_number_of_files_that_is_asked_for(shell):
+    shell.write("in.csv", b"k,v\na,1.50\nb,2.5\nc,3.0\n")
+    assert shell.run("convert", "-R", "3", "-o", "out", "in.csv").status == 0
+    parts = [path.read_bytes() for path in sorted((shell.folder / "out").glob("part-*"))]
+    assert parts == [b"k,v\na,1.50\n", b"k,v\nb,2.5\n", b"k,v\nc,3.0\n"]
 
 
 @pytest.mark.parametrize(
@@ -163,3 +183,15 @@ def test_formulas_are_escaped_on_request_and_the_help_names_the_risk(shell):
     assert shell.run("convert", "--escape-formulas", "in.csv").out == b"k,v\n'=a,-1\n"
     assert shell.run("wordcount", "--escape-formulas", "in.csv").out == b"'=a,-1\t1\nk,v\t1\n"
     assert b"formula" in shell.run("convert", "--help-all").out
+
+
+@pytest.mark.parametrize(
+    "words", ["convert", "aggregate --by k --agg count", "wordcount --field k", "top 1 --field k", "join --on k in.csv"]
+)
+def test_formulas_in_a_single_table_are_escaped_unless_exact_bytes_are_asked_for(shell, words):
+    shell.write("in.csv", b"k\n=A1\n")
+    done = shell.run(*words.split(), "in.csv", "-j0", "-o", "safe.csv")
+    assert b"escaped 1 cell " in done.err and b"--no-escape-formulas" in done.err
+    assert shell.run(*words.split(), "in.csv", "-j0", "-o", "exact.csv", "--no-escape-formulas").err == b""
+    exact = (shell.folder / "exact.csv").read_bytes()
+    assert b"\n=A1" in exact and (shell.folder / "safe.csv").read_bytes() == exact.replace(b"=", b"'=")

@@ -16,9 +16,35 @@ FORMULAS += ['=HYPERLINK("a","b")', "-1,5", "-1\n=2"]
 HARMLESS = ["a=1", "-5", "-1.5", "-1e-07", "-inf", " a", "", 'a,"=1', "a\n=1", "a,=1", '"=1"', "\u20ac5", "'=1"]
 
 
-def escaped(text, form, size):
-    escaper = FormulaEscaper(form)
-    return b"".join(escaper.feed(text[at : at + size]) for at in range(0, len(text), size))
+RUNNING = ["=SUM(A1:A9)", "=A1", "=1+1", "= b2", "=-(x)", "='My Sheet'!A1", '=HYPERLINK("http://a","b,c")', " \t=A1"]
+RUNNING += ["=cmd|' /C calc'!A0", "-2+3+cmd|' /C calc'!A0", "@SUM(1)", "+sum(a1:a9)", '-Hyperlink ("a")', "-LOG(A1)"]
+RUNNING += ['-log(webservice("a"))', "+_xlfn.CONCAT(A1)", "==SUM(A1)", "\uff1dSUM(A1)", '+1\n+IMPORTXML("a")']
+ORDINARY = ["-5", "+49 30 1234", "+1 (555) 123-4567", "@ann", "@ann (admin)", "@sum", "-log(p)", "-Log10(P)", "====="]
+ORDINARY += ["=", "=)", "=> next", "== Title ==", "- see the text (below)", "-f(x)", "a=SUM(1)", "a|b", "'=A1", "\tx"]
+
+
+def escaped(text, form, size, is_strict=True):
+    pieces = [text[at : at + size] for at in range(0, len(text), size)]
+    return b"".join(FormulaEscaper(form, is_strict=is_strict).escape(pieces))
+
+
+@pytest.mark.parametrize("size", [1, 7, 1000])
+@pytest.mark.parametrize(("form", "delimiter"), [("csv", b","), ("tabs", b"\t")])
+def test_the_default_rule_escapes_only_what_would_run(form, delimiter, size):
+    text = encode_row([*RUNNING, *ORDINARY], delimiter)
+    wanted = encode_row([*[f"'{cell}" for cell in RUNNING], *ORDINARY], delimiter)
+    assert escaped(text, form, size, is_strict=False) == wanted
+
+
+@pytest.mark.parametrize(
+    ("last_cell", "may_change"),
+    [(b"-5", False), (b'"a,\n=A1"', False), (b"=A1", True), (b"=" * 300_000, True)],
+    ids=lambda value: str(value)[:12],
+)
+def test_a_file_is_searched_to_its_end(tmp_path, last_cell, may_change):
+    (tmp_path / "part").write_bytes(text := b'-1,"a\n,b"\n' * 60_000 + last_cell + b"\n")
+    with open(tmp_path / "part", "rb") as file:
+        assert FormulaEscaper("csv", is_strict=False).may_change(file.fileno(), len(text)) == may_change
 
 
 @pytest.mark.parametrize("size", [1, 7, 1000])
