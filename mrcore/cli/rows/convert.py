@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 
+from mrcore.base.shell import quote_path
 from mrcore.cli.arguments.options import add_common, add_verb, resolve_dash_output
 from mrcore.cli.arguments.row_options import add_partition_by, add_rows, rows_of
 from mrcore.cli.arguments.server_options import add_server_output, names_server
@@ -57,8 +58,6 @@ def add_parser(verbs: Commands) -> None:
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Runs ``mrcore convert`` and returns the exit status."""
-    import shlex
-
     from mrcore.cli.jobs.graph_run import run_native
 
     check_row_steps(arguments)
@@ -70,7 +69,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     *inputs, last = arguments.paths
     # Catch `mrcore convert in.csv out.parquet`, where the user forgot -o.
     if inputs and arguments.output is None and _is_missing_local_path(last) and not _is_missing_local_path(inputs[0]):
-        command = shlex.join(["mrcore", "convert", "-o", last, *inputs[:3]]) + (" ..." if len(inputs) > 3 else "")
+        operands = [*map(quote_path, inputs[:3]), *(["..."] if len(inputs) > 3 else [])]
+        command = " ".join(["mrcore convert -o", quote_path(last), *operands])
         raise InputError(f"no such input: {shown(last)}: name the output with -o, as in: {command}")
     _check_file_count(arguments)
     table = rows_of(arguments, arguments.where)

@@ -10,6 +10,7 @@ import os
 import stat
 
 from mrcore.base.notes import note
+from mrcore.base.shell import quote_path
 from mrcore.base.tuples import NamedTuple
 from mrcore.base.urls import checked_url, is_url, refuse_url
 from mrcore.errors import OutputExistsError, UsageError, did_you_mean, shown
@@ -166,9 +167,11 @@ def target_of(
         raise OutputExistsError(f"output is not a directory: {shown(path)}: Hive partitioning needs a directory")
     if infers_from_name and names_a_file(path):
         if is_partitioned:
-            raise UsageError(f"cannot partition a single file: {shown(path)}: for a directory, name it {shown(path)}/")
+            raise UsageError(
+                f"cannot partition a single file: {shown(path)}: for a directory, name it {quote_path(path)}/"
+            )
         if resume:
-            note(f"{shown(path)} is one file, which cannot be resumed: for a directory, name it {shown(path)}/")
+            note(f"{shown(path)} is one file, which cannot be resumed: for a directory, name it {quote_path(path)}/")
         single = True
         resume = False
     if compression == "auto":
