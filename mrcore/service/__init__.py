@@ -10,8 +10,8 @@ requests to the handlers in ``routes``. ``static`` holds the dashboard.
   ``messages`` and ``*_messages``.
 - Access control: ``gate``, ``access``, ``allowed``, ``allowed_servers``, ``option_paths``, ``output_checks``.
 - Jobs: ``job_controller`` accepts them, ``command_line`` validates them, ``fair_queue`` orders them, and ``job_watch``
-  starts and follows them. ``job_reading``, ``event_tail`` and ``attempt_*`` read their records, and
-  ``store_probe`` looks at their outputs in stores.
+  starts and follows them. ``job_reading``, ``job_reports``, ``event_tail`` and ``attempt_*`` read their records,
+  and ``store_probe`` looks at their outputs in stores.
 - Streams: ``stream_controller`` and the other ``stream_*`` modules.
 - Cluster and views: ``cluster_watch``, ``cluster_reading``, ``view_catalog``.
 - State: ``settings``, ``state_folder``, ``database``, ``job_index``, ``bundles``, ``upkeep``.

@@ -29,6 +29,7 @@ from mrcore.base.urls import (
 )
 from mrcore.errors import UsageError, shown
 from mrcore.service.allowed_servers import AllowedServers, is_server_root, server_root
+from mrcore.service.job_reports import is_outside_report
 from mrcore.service.refusal import Refusal, bad_request
 from mrcore.storage.job_history.history_files import jobs_folder
 
@@ -60,6 +61,13 @@ class AllowedPaths:
         Raises:
             Refusal: it is not allowed.
         """
+        path = self._resolve(raw_path)
+        if is_outside_report(path):
+            problem = f"not allowed: {raw_path}: it is in the report of a job that the service does not know"
+            raise Refusal(403, "not_allowed", f"{problem}, and may quote private input: ask an admin for a copy")
+        return path
+
+    def _resolve(self, raw_path: str) -> str:
         if "\0" in raw_path:
             raise bad_request(f"invalid path: {raw_path}: it contains a NUL")
         try:
@@ -110,7 +118,7 @@ class AllowedPaths:
             Refusal: it is not allowed.
             OSError: it cannot be opened, or is not a regular file.
         """
-        fd = os.open(self.resolve(raw_path), os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK)
+        fd = os.open(self._resolve(raw_path), os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK)
         try:
             self._check(os.readlink(f"/proc/self/fd/{fd}"), raw_path)
             if not stat.S_ISREG(os.fstat(fd).st_mode):

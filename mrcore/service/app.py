@@ -14,7 +14,7 @@ from mrcore.service.gate import HEADERS, address_of
 from mrcore.service.openapi import PROBLEM, document_of
 from mrcore.service.operations import API, Call, OperationHandler
 from mrcore.service.refusal import Refusal, disk_refusal
-from mrcore.service.routes import cluster, health, jobs, live, outputs, pages, streams, tasks, tokens, views
+from mrcore.service.routes import cluster, health, jobs, live, outputs, pages, reports, streams, tasks, tokens, views
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from mrcore.service.operations import Operation
     from mrcore.service.parts import Service
 
-_ROUTE_MODULES = (jobs, tasks, outputs, live, streams, views, cluster, tokens, health, pages)
+_ROUTE_MODULES = (jobs, tasks, outputs, reports, live, streams, views, cluster, tokens, health, pages)
 OPERATIONS = tuple(operation for noun in _ROUTE_MODULES for operation in noun.OPERATIONS)
 # Exempt from the Host check: probes may use any address, and the responses reveal nothing.
 _ANY_HOST = ("/healthz", "/readyz")

@@ -5,7 +5,9 @@ from __future__ import annotations
 import os
 
 from mrcore.errors import CorruptionError, MrcoreError, OutputExistsError
+from mrcore.service.allowed import is_under
 from mrcore.service.job_reading import order_of, output_of
+from mrcore.service.job_reports import report_of
 from mrcore.service.refusal import Refusal
 from mrcore.service.stream_folder import StreamFolder, served_ids
 from mrcore.storage.job_history.history_files import served_folder, service_folder, swept_ids
@@ -58,7 +60,7 @@ def recover_owners(note: Callable[[str], None]) -> None:
 
 
 def _recorded_places() -> Iterator[tuple[bytes, str]]:
-    """Yields (location, owner) for the state and outputs of streams, then for job outputs, newest first."""
+    """Yields (location, owner) for streams' states and outputs, then for jobs' outputs and reports, newest first."""
     for identity in served_ids():
         order = StreamFolder(identity).order()
         record = record_by_id(identity)
@@ -71,3 +73,6 @@ def _recorded_places() -> Iterator[tuple[bytes, str]]:
         if job.state == "succeeded" or ("cwd" in job.about and os.path.isdir(os.path.join(output, "_work"))):
             location = os.fsencode(output)
             yield location if location.startswith(DATASET) else canonical_location(location), job_order.owner
+        report = report_of(job) if job.state == "succeeded" else None
+        if report is not None and report != output and not is_under(report, os.fsdecode(os.path.realpath(job.folder))):
+            yield canonical_location(os.fsencode(report)), job_order.owner

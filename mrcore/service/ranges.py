@@ -33,7 +33,7 @@ class Served(NamedTuple):
 
     Attributes:
         fd: the file's descriptor, which the response closes.
-        media_type: the content type. It is never one that a browser would execute.
+        media_type: the content type. If a browser would execute it, the caller must add a sandbox.
         tag: the ETag, or empty for a file that may still grow.
         name: the download file name, or empty to show the content in the browser.
     """

@@ -46,7 +46,7 @@ def test_every_route_with_an_id_responds_as_for_an_unknown_id(service, tokens, o
     for operation in operations:
         noun = operation.path.split("/")[3]
         unknown = UNKNOWN_JOB if noun == "jobs" else UNKNOWN_STREAM
-        path = operation.path.replace("{file:path}", "part-00000").replace("{file}", "_report.html")
+        path = operation.path.replace("{file:path}", "part-00000").replace("{file}", "_report.json")
         for token in tokens:
             expected = service.ask(operation.method, path.format(id=unknown), token=token)
             assert expected.status in (403, 404)

@@ -27,7 +27,7 @@ from mrcore.storage.outputs.output_stamps import Stamp, stamp_of_file
 
 MANIFEST = "_manifest.json"
 MANIFEST_BYTES_MAX = 64 << 20
-METADATA_FILES = (MANIFEST, "_skipped.jsonl", "_receipt.json", "_removed.jsonl", "_report.json", "_report.html")
+METADATA_FILES = (MANIFEST, "_receipt.json")
 ATTEMPT_LOG_BYTES_MAX = 8 << 20
 STORE_S = 10.0
 _Name = Annotated[str, msgspec.Meta(max_length=200)]
@@ -79,7 +79,7 @@ async def read_output(call: Call) -> Response:
     fd = _open(call, record, output.path, name if output.has_manifest else "")
     try:  # check again, because another job may have replaced the output just before the file was opened
         if output.has_manifest:
-            os.close(open_manifest(call, record, str(output.path)))
+            os.close(_open_manifest(call, record, str(output.path)))
         elif output.path is not None:
             _check_not_replaced(record, output.path, stamp_of_file(fd))
     except BaseException:
@@ -111,7 +111,7 @@ async def _output(call: Call) -> tuple[StoredJob, Output]:
             if path is not None:
                 _check_not_replaced(record, path, stamp_of_file(file.fileno()))
             return record, Output(path, [Part(os.path.basename(path or RESULT), os.fstat(file.fileno()).st_size)])
-    with open(open_manifest(call, record, path), "rb") as file:
+    with open(_open_manifest(call, record, path), "rb") as file:
         try:
             parts = msgspec.json.decode(file.read(MANIFEST_BYTES_MAX), type=_Manifest).parts
         except (msgspec.MsgspecError, ValueError, RecursionError) as error:
@@ -122,7 +122,7 @@ async def _output(call: Call) -> tuple[StoredJob, Output]:
     return record, Output(path, [part for part in parts if is_listed(part.file)], has_manifest=True)
 
 
-def open_manifest(call: Call, record: StoredJob, folder: str) -> int:
+def _open_manifest(call: Call, record: StoredJob, folder: str) -> int:
     """Returns a descriptor of the manifest in a job's output. Raises Refusal if it is gone, or not the job's own."""
     with open(_open(call, record, folder, MANIFEST), "rb") as file:
         _check_not_replaced(record, folder, stamp_of_file(file.fileno()))

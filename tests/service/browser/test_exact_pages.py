@@ -5,7 +5,7 @@ import os
 import pytest
 
 import mrcore as mr
-from tests.service.browser.checks import check_looks, has_state, press, see
+from tests.service.browser.checks import check_looks, download, has_state, press, see
 from tests.service.browser.chromium import WAIT_MS, go, sign_in
 from tests.service.running_service import wait_for
 
@@ -43,6 +43,27 @@ def test_the_output_tab_says_that_the_output_was_replaced(page, service):
     see(page, "was replaced or changed after the job ended")
     assert not page.get_by_role("link", name="part-00000").count() and not page.locator(".preview").count()
     check_looks(page)
+
+
+def test_the_output_tab_links_to_the_report_for_its_owner_and_the_page_has_no_origin(window, service):
+    (service.data / "docs.jsonl").write_text('{"text":"<script>document.title = 1</script>"}\n' * 2)
+    owner = service.new_token("owner-of-report", "submitter")
+    job = {"verb": "dedup", "inputs": ["docs.jsonl"], "output": "unique", "options": {"html": True}}
+    identity = service.ended(service.submit(owner, **job))["id"]
+    sign_in(window, service, owner)
+    go(window, f"/jobs/{identity}?tab=output")
+    assert b'"rule":"duplicate"' in download(window, "_removed.jsonl")
+    check_looks(window)
+    with window.context.expect_page() as opened:
+        press(window, "_report.html", "link")
+    see(opened.value, "<script>document.title = 1</script>", "body")
+    assert opened.value.evaluate("origin") == "null"
+    assert opened.value.locator("figure").first.evaluate("figure => getComputedStyle(figure).borderRadius") == "6px"
+    opened.value.close()
+    sign_in(window, service, service.new_token("not-its-owner", "viewer"))
+    go(window, f"/jobs/{identity}?tab=output")
+    see(window, "First lines of")
+    assert "_report" not in window.locator("main").inner_text() and not window.locator(".notice").count()
 
 
 def test_a_view_shows_and_finds_64_bit_integers_exactly(window, start, tmp_path):

@@ -61,7 +61,7 @@ export function JobPage({ id, query, me }) {
       <a key=${name} href=${hrefOf("jobs", id, { tab: name === "overview" ? "" : name })}
         aria-current=${name === tab ? "page" : undefined}>${labelOf(name)}${name === "errors" && job.failed_attempts > 0
           && html` <${Badge} state=${count(job.failed_attempts)} tone="bad" />`}</a>`)}</nav>
-    <${TABS[tab]} job=${job} query=${query} />`}<//>`;
+    <${TABS[tab]} job=${job} query=${query} me=${me} />`}<//>`;
 }
 
 function Heading({ job, me, deleted }) {

@@ -1,32 +1,56 @@
-// A job's downloads: its output files, a preview of their first lines, and its trace.
+// A job's downloads: its output files, a preview of their first lines, its report and its trace.
 
 import { html, useEffect, useState } from "../vendor/htm-preact.js";
 import { useAnswer, usePages } from "../shared/answers.js";
 import { address, request } from "../shared/api.js";
-import { Answered, Card, Empty, Notice, Pager, Table } from "../shared/parts.js";
+import { Answered, Card, Empty, Notice, Pager, Table, mayChange } from "../shared/parts.js";
 import { NONE, capital, count, size } from "../shared/words.js";
 import { pathOf } from "./states.js";
 
 const LIMIT = 25;
 const PREVIEW_BYTES = 4096;
 const TRACES = { chrome: "Chrome JSON", perfetto: "Perfetto", otlp: "OTLP" };
+const REPORT_PAGE = "_report.html";
+const REPORT_FILES = {
+  [REPORT_PAGE]: "What each step removed, with examples", "_report.json": "Totals", "_removed.jsonl": "Removals",
+  "_contaminated.jsonl": "Test examples that were found", "_unchecked.jsonl": "Test examples that were too short",
+  "_skipped.jsonl": "Skipped rows",
+};
 
 const fileOf = (job, name) => address(pathOf(job, `output/${name.split("/").map(encodeURIComponent).join("/")}`));
 
 /** A local job without an output has printed its result, or returned it to its program. */
 const hasFiles = (job) => job.state === "succeeded" && Boolean(job.submission || job.output);
 
-export function Output({ job }) {
+export function Output({ job, me }) {
   const answer = useAnswer(hasFiles(job) ? pathOf(job, "output") : null);
   return html`
     ${answer.error?.code === "output_replaced" ? html`<${Notice} tone="warn">${capital(answer.error.message)}<//>`
       : hasFiles(job)
       && html`<${Answered} answer=${answer}>${(output) => html`<${Files} job=${job} output=${output} />`}<//>`}
+    ${job.state === "succeeded" && mayChange(me, job.owner) && html`<${Report} job=${job} />`}
     ${job.started && html`<${Card} title="Trace"><div class="padded row">
       <span class="soft">Each attempt as a span. Perfetto opens the first two, and OTLP is for collectors.</span>
       <div class="row end">${Object.entries(TRACES).map(([format, name]) => html`
         <a class="button" href=${address(pathOf(job, `trace?format=${format}`))} download>${name}</a>`)}</div>
     </div><//>`}`;
+}
+
+/** A report quotes the input, so the service sends it only to the job's owner and to admins. */
+function Report({ job }) {
+  const { data, error } = useAnswer(pathOf(job, "report"));
+  if (error) return html`<${Notice} tone="warn">${capital(error.message)}<//>`;
+  const urlOf = (file) => address(pathOf(job, `report/${file}`));
+  const columns = [
+    ["File", ({ file }) => (file === REPORT_PAGE
+      ? html`<a class="mono" href=${urlOf(file)} target="_blank" rel="noopener">${file}</a>`
+      : html`<a class="mono" href=${urlOf(file)} download>${file}</a>`)],
+    ["Content", ({ file }) => REPORT_FILES[file], "prose"],
+    ["Size", (one) => size(one.bytes), "number"],
+  ];
+  return data?.path && html`<${Card} title="Report" tools=${html`<span class="soft">in <code>${data.path}</code></span>`}>
+    ${data.files.length ? html`<${Table} label="Report" columns=${columns} rows=${data.files} />`
+      : html`<${Empty} title="The report is in a remote store.">Read it there with your own credentials.<//>`}<//>`;
 }
 
 function Files({ job, output: { path, parts, has_manifest: hasManifest } }) {
