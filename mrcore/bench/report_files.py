@@ -11,8 +11,8 @@ import msgspec
 from mrcore.bench.page import page_of
 from mrcore.bench.report import Report, read_report
 from mrcore.errors import InputError, OutputExistsError, shown
-from mrcore.storage.filesystem.files import writing
-from mrcore.storage.filesystem.small_files import replace_file
+from mrcore.storage.filesystem.files import PRIVATE, write_atomically, writing
+from mrcore.storage.filesystem.permissions import permissions_of, set_permissions
 
 NAMES = ("bench.json", "bench.html")
 _NAMES_BESIDE_BASELINE = ("bench.new.json", "bench.new.html")
@@ -50,12 +50,20 @@ class ReportFiles:
         with writing(os.fsencode(self._folder)):
             os.makedirs(self._folder, exist_ok=True)
         for path, text in zip(paths, texts, strict=True):
-            replace_file(os.fsencode(path), text)
+            _replace(os.fsencode(path), text)
         for path in self.saved:
             if path not in paths:
                 with writing(os.fsencode(path)):
                     Path(path).unlink(missing_ok=True)
         self.saved = paths
+
+
+def _replace(path: bytes, text: bytes) -> None:
+    """Replaces a file atomically, and keeps its permissions."""
+    with writing(path):
+        permissions = permissions_of(path)
+        write_atomically(path, text, mode=0o666 if permissions is None else PRIVATE)
+        set_permissions(path, permissions)
 
 
 def _has_measurements(folder: str) -> bool:

@@ -27,6 +27,7 @@ from msgspec.structs import replace
 from mrcore.errors import OutputExistsError, UsageError, shown
 from mrcore.storage.filesystem.files import is_file_locked, publish, sync_file, writing
 from mrcore.storage.filesystem.folder_lock import directory_mutex, lock_folder
+from mrcore.storage.filesystem.permissions import permissions_of, set_permissions
 from mrcore.storage.filesystem.removal import remove_tree
 from mrcore.storage.outputs.key_file import write_key_file
 from mrcore.storage.outputs.output_guard import check_output, claim_output
@@ -107,7 +108,7 @@ class NewVersion:
                 self._claim()
             remove_tree(self.work, ignore_errors=True)
             with writing(self.work):
-                os.mkdir(self.work)
+                os.mkdir(self.work, 0o700)  # the version that it replaces may be private
             self._cleanup = cleanup.pop_all()
         return self
 
@@ -131,6 +132,11 @@ class NewVersion:
             stream = self._stream
             number, rank = (1, 0) if previous is None else (previous.number + 1, previous.rank)
             batch = Part(f"batch-{number:06}-{secrets.token_hex(4)}.keys", *self._written)
+            if previous is not None and previous.batch is not None:
+                with writing(self._path):
+                    set_permissions(
+                        self._path, permissions_of(os.path.join(self._folder, previous.batch.name.encode()))
+                    )
             publish(self._path, os.path.join(self._folder, batch.name.encode()))
             with writing(self._folder):
                 sync_file(self._folder)

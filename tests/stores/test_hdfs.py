@@ -53,6 +53,25 @@ def test_a_word_count_is_written_and_replaced(shell, server):
 
 
 @on_hdfs
+def test_replaced_files_keep_their_permissions(shell, server):
+    def mode_of(key):
+        return json.loads(server.request("GET", server.prefix + key, "GETFILESTATUS"))["FileStatus"]["permission"]
+
+    def write(*options):
+        succeed(shell, "wordcount", "a.txt", "-j", "0", "--overwrite", "-o", f"{server.url}/counts.tsv")
+        succeed(shell, "wordcount", "a.txt", "-j", "0", "--overwrite", "-o", f"{server.url}/out/", *options)
+
+    shell.write("a.txt", b"to be or not to be")
+    write("-R", "2")
+    modes = {"counts.tsv": "640", "out/part-00000": "660", "out/part-00001": "600", "out/_manifest.json": "604"}
+    for key, mode in modes.items():
+        server.request("PUT", server.prefix + key, "SETPERMISSION", permission=mode)
+    write("-R", "3")
+    modes["out/part-00002"] = "600"
+    assert {key: mode_of(key) for key in modes} == modes
+
+
+@on_hdfs
 def test_a_single_file_is_written_and_is_replaced_only_with_overwrite(shell, server):
     server.put("a.txt", TEXT)
     arguments = "wordcount", f"{server.url}/*.txt", "-o", f"{server.url}/new/counts.tsv"

@@ -52,11 +52,9 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
             raise UsageError("--otlp sets both the format and the file: remove --format and -o")
         form = "otlp"
         output = arguments.otlp
-    if output is not None and is_url(output):
-        _write_object(os.fsencode(output), trace_file(find_job(arguments.job), form, stamp_text), arguments.overwrite)
-        return 0
     if output is not None:
-        _check_target(os.fsencode(output), overwrite=arguments.overwrite)
+        if not is_url(output):
+            _check_target(os.fsencode(output), overwrite=arguments.overwrite)
     elif form == "perfetto" and os.isatty(1):
         raise UsageError("a Perfetto trace is binary, and standard output is a terminal: name a file with -o")
     else:
@@ -65,7 +63,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if output is None:
         write_pieces(pieces)
     else:
-        _write_file(os.fsencode(output), pieces)
+        _write(os.fsencode(output), pieces, arguments.overwrite)
     return 0
 
 
@@ -86,33 +84,17 @@ def _check_target(path: bytes, *, overwrite: bool) -> None:
         )
 
 
-def _write_object(url: bytes, pieces: Iterable[bytes], overwrite: bool) -> None:
-    """Uploads a trace to an object store, compressed if the URL's suffix implies it."""
+def _write(path: bytes, pieces: Iterable[bytes], overwrite: bool) -> None:
+    """Writes a trace to a file or an object, compressed if the name's suffix implies it."""
     from mrcore.formats.codecs.compression import compressed
     from mrcore.runtime.sinks.names import compression_of, single_sink
     from mrcore.runtime.sinks.spelling import COMMAND
 
-    sink = single_sink(url, overwrite=overwrite, spelling=COMMAND)
+    sink = single_sink(path, overwrite=overwrite, spelling=COMMAND)
     try:
         sink.create()
-        sink.write(compressed(pieces, compression_of(url)), 0)
+        sink.write(compressed(pieces, compression_of(path)), 0)
         sink.commit({})
+        sink.settle()
     finally:
         sink.abandon()
-
-
-def _write_file(path: bytes, pieces: Iterable[bytes]) -> None:
-    """Writes a trace file atomically, compressed if the name's suffix implies it."""
-    from mrcore.formats.codecs.compression import compressed
-    from mrcore.runtime.sinks.names import compression_of
-    from mrcore.storage.filesystem.files import publish
-    from mrcore.storage.outputs.partfile import PartWriter
-
-    pieces = compressed(pieces, compression_of(path))
-    path = os.path.realpath(path)  # links to files are followed
-    directory, name = os.path.split(path)
-    temporary_path = os.path.join(directory, b".%s.%d.mrcore" % (name[:200], os.getpid()))
-    with PartWriter(temporary_path, sync=False) as part:
-        for piece in pieces:
-            part.write(piece)
-    publish(temporary_path, path)

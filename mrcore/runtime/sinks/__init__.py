@@ -3,7 +3,7 @@
 Start with ``base``, the interface, and ``group``, which commits all sinks of a job together.
 
 - Choosing a sink: ``names``, ``places``; ``separation`` rejects outputs that overlap with inputs.
-- Directories: ``directory``, ``publication``, ``part_names``; ``report`` for the report of a job.
+- Directories: ``directory``, ``publication``, ``part_names``, ``old_permissions``; ``report`` for a job's report.
 - Single files and descriptors: ``single``, ``replacing``, ``skipped_file``.
 - Object stores: ``store``, ``store_commit``, ``store_journal``, ``store_file``.
 - Other destinations: ``dataset`` (cluster workers), ``table`` (pyarrow), ``external`` (a stream sink).

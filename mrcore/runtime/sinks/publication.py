@@ -11,14 +11,17 @@ import json
 import os
 import stat
 
+from mrcore.errors import MrcoreError
 from mrcore.formats.discovery.inputs import OUTPUT_IDENTITY, OUTPUT_MANIFEST, OUTPUT_MARKER, OUTPUT_SKIPPED
 from mrcore.storage.filesystem.files import publish, sync_directory, writing
 from mrcore.storage.inputs.mapped import sample
-from mrcore.storage.intermediate.work_files import DONE, MOVES, OLD, unmanaged_path_error
+from mrcore.storage.intermediate.work_files import DONE, MOVES, OLD, PERMISSIONS, unmanaged_path_error
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
+
+    from mrcore.runtime.sinks.old_permissions import OldPermissions
 
 # These files keep their names when they are moved aside.
 _NAMED = (OUTPUT_MARKER, OUTPUT_MANIFEST, OUTPUT_IDENTITY, OUTPUT_SKIPPED)
@@ -42,14 +45,21 @@ class Publication:
         self._created_directories: list[bytes] = []
         # (original name, name in the work directory) of each replaced file.
         self._replaced: list[tuple[bytes, bytes]] = []
+        self._old_permissions: OldPermissions | None = None
 
-    def put_aside(self, names: Iterable[bytes]) -> None:
+    def put_aside(self, names: Sequence[bytes]) -> None:
         """Moves files of an earlier output into the work directory, and removes subdirectories that become empty.
+
+        What is published afterwards gets their permissions.
 
         Raises:
             OutputExistsError: a parent directory of a file is a symbolic link.
         """
         with writing(self._folder):
+            if names or os.path.lexists(os.path.join(self._work, PERMISSIONS)):
+                from mrcore.runtime.sinks.old_permissions import OldPermissions
+
+                self._old_permissions = OldPermissions(self._folder, self._work, names)
             for name in names:
                 backup_name = OLD + (name if name in _NAMED else b"part-%05d" % len(self._replaced))
                 self._check_folders(name)
@@ -70,6 +80,9 @@ class Publication:
             self._create_directories(subdirectory)
         if os.path.lexists(target):
             raise unmanaged_path_error(target, "no mrcore manifest lists it", self._elsewhere)
+        if self._old_permissions is not None:
+            with writing(target):
+                self._old_permissions.give_to(source, name, stat.S_IFREG)
         self._published[target] = source
         publish(source, target)
         return target
@@ -106,10 +119,12 @@ class Publication:
                 os.rmdir(directory)
         while self._replaced:  # reverse order restores the manifest first
             name, backup_name = self._replaced.pop()
-            with contextlib.suppress(OSError):
-                os.makedirs(os.path.dirname(self._path_in_output(name)), exist_ok=True)
+            with contextlib.suppress(OSError, MrcoreError):
+                if subdirectory := os.path.dirname(name):
+                    self._create_directories(subdirectory)
                 os.rename(os.path.join(self._work, backup_name), self._path_in_output(name))
         self._published.clear()
+        self._created_directories.clear()
         for name in (DONE, MOVES):  # they would make a later run take the earlier output for this job's
             with contextlib.suppress(OSError):
                 os.unlink(os.path.join(self._work, name))
@@ -150,6 +165,8 @@ class Publication:
             try:
                 os.mkdir(path)
                 self._created_directories.append(path)
+                if self._old_permissions is not None:
+                    self._old_permissions.give_to(path, subdirectory, stat.S_IFDIR)
             except FileExistsError:
                 self._check_folders(os.path.join(subdirectory, b""))
 

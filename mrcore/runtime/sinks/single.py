@@ -22,6 +22,7 @@ from mrcore.runtime.sinks.base import NonResumableSink
 from mrcore.runtime.sinks.separation import regular_file
 from mrcore.runtime.sinks.spelling import COMMAND, Spelling
 from mrcore.storage.filesystem.files import (
+    PRIVATE,
     WRITEBACK_BYTES,
     is_file_locked,
     publish,
@@ -31,6 +32,7 @@ from mrcore.storage.filesystem.files import (
 )
 from mrcore.storage.filesystem.locks import lock_file, try_lock
 from mrcore.storage.filesystem.ownership import open_own_file
+from mrcore.storage.filesystem.permissions import Permissions, permissions_of, set_permissions
 from mrcore.storage.intermediate.work_files import unmanaged_path_error
 from mrcore.storage.intermediate.workdir import WorkDir, temporary
 from mrcore.storage.outputs.partfile import pieces_of_part
@@ -54,7 +56,6 @@ class FileSink(NonResumableSink):
 
     ordered = True
     durable = True
-    _mode = 0o666  # the mode of the temporary file, before the umask
 
     def __init__(self, path: bytes, *, overwrite: bool = False, spelling: Spelling = COMMAND) -> None:
         self.path = os.path.realpath(path) if os.path.islink(path) else path
@@ -65,6 +66,7 @@ class FileSink(NonResumableSink):
         self._old = self._temporary + b"-old"  # a backup of the replaced file, until the commit is final
         self._fd = -1
         self._writeback_offset = 0
+        self._old_permissions: Permissions | None = None  # of the file to be replaced, when the job began
         # Whether the backup exists, and whether a published result can be rolled back.
         self._has_old = False
         self._can_undo = False
@@ -85,6 +87,7 @@ class FileSink(NonResumableSink):
         self._check_target()
         self._writeback_offset = 0
         with writing(self.path):
+            self._old_permissions = permissions_of(self.path)
             self._fd = self._create_temporary_file()
         try:
             with writing(self.path):
@@ -124,12 +127,13 @@ class FileSink(NonResumableSink):
 
     def _create_temporary_file(self) -> int:
         """Creates the temporary file, replacing a stale one, and returns its descriptor."""
+        mode = 0o666 if self._old_permissions is None else PRIVATE  # until the commit gives it those permissions
         try:
-            return os.open(self._temporary, _CREATE_FLAGS, self._mode)
+            return os.open(self._temporary, _CREATE_FLAGS, mode)
         except FileExistsError:
             self._remove_stale_temporary()
         try:
-            return os.open(self._temporary, _CREATE_FLAGS, self._mode)
+            return os.open(self._temporary, _CREATE_FLAGS, mode)
         except FileExistsError:
             raise self._job_running_error() from None
 
@@ -189,8 +193,9 @@ class FileSink(NonResumableSink):
     def commit(
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
     ) -> tuple[bytes, ...]:
-        """Syncs the file and renames it into place."""
+        """Gives the file the permissions of the one that it replaces, syncs it, and renames it into place."""
         with writing(self.path):
+            set_permissions(self._fd, permissions_of(self.path) or self._old_permissions)
             os.fsync(self._fd)
         if not _is_at(self._fd, self._temporary):
             raise unmanaged_path_error(self._temporary, "it was replaced while the job ran", "run the job again")

@@ -78,6 +78,8 @@ class StoreCommit:
         moves = self._moves(named_parts, listing, earlier_manifest)
         obsolete = [name for name in old if name in listing and name not in named_parts and name not in metadata]
         self._lease.check()
+        if replaced := [name for name in old if name in listing]:
+            access.inherit_permissions(self._url, replaced, {name: staged.url for name, staged in moves.items()})
         self.has_begun = True
         self._abort_earlier_copies(listing)
         # Step 1: mark the output as incomplete, and write the pending manifest.

@@ -30,7 +30,7 @@ _FILES = (
     rb"(?:lock|disk|identity|socket|documents|items-\d+|program-\d+|best-\d+|merged-\d+|typed-\d+|copy-\d+|result|final|done"
     rb"|failed|result-id|tables|steps-\d+|ranges-\d+|lines-\d+-\d+|data-.+|text-(?:lock|[0-9a-f]{32})(?:\.text|\.asked)?"
     rb"|kept-\d+-\d+|output-\d+-(?:\d+|removed)"
-    rb"|(?:old-)?(?:_SUCCESS|_manifest\.json|_identity|_skipped\.jsonl)|old-part-\d+|moves"
+    rb"|(?:old-)?(?:_SUCCESS|_manifest\.json|_identity|_skipped\.jsonl)|old-part-\d+|moves|permissions"
     rb"|cluster(?:-\d+(?:-m)?)?|sent-[0-9a-f]+|j[0-9a-f]{24}-p\d[0-9a-z.@-]*"  # files of cluster jobs
     rb"|items|number|top|piece-\d+)(?:\.new|\.merge-\d+)?"  # mrcore 0.2 used the last four
 )
@@ -40,6 +40,8 @@ FAILED = b"failed"
 """Exists while the work is that of a failed run. It is removed last too, because it lets any run remove the rest."""
 MOVES = b"moves"
 """Lists the files that were about to be published in directories; see :mod:`mrcore.runtime.sinks.publication`."""
+PERMISSIONS = b"permissions"
+"""Holds the permissions of the output being replaced; see :mod:`mrcore.runtime.sinks.old_permissions`."""
 KEPT_TEXT = b"kept-"
 """The prefix for cached text of compressed input. It has no checksum, so it is never used by a later run."""
 SHARED = "output-"

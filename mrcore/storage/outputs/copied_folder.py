@@ -6,6 +6,7 @@ import os
 
 from mrcore.errors import OutputExistsError, ProtocolError, shown
 from mrcore.storage.filesystem.files import writing
+from mrcore.storage.filesystem.permissions import permissions_of, set_permissions
 from mrcore.storage.filesystem.removal import remove_tree
 from mrcore.storage.outputs.output_guard import check_output
 
@@ -32,6 +33,8 @@ def copy_files(folder: bytes, files: Iterable[tuple[str, Iterator[bytes]]]) -> N
             raise OutputExistsError(f"output exists: {shown(folder)}: choose a new directory")
         os.makedirs(staging_dir)
     try:
+        with writing(folder):
+            set_permissions(staging_dir, permissions_of(folder))  # it replaces an empty directory
         for name, pieces in files:
             if "\0" in name or any(part in ("", ".", "..") for part in name.split("/")):
                 raise ProtocolError(

@@ -45,7 +45,7 @@ from mrcore.storage.stores.settings import (
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Buffer, Callable, Iterable, Sequence
+    from collections.abc import Buffer, Callable, Iterable, Mapping, Sequence
     from typing import BinaryIO
 
     from mrcore.storage.stores.base import ObjectInfo, StoreSettings
@@ -436,6 +436,21 @@ def _has_content(url: str, file: BinaryIO) -> bool:
 def move(url: str, to: str, *, guard: Callable[[], None] | None = None) -> None:
     """Moves an object within its store, possibly leaving the source in place. For ``guard``, see :func:`put`."""
     _call_store(to, lambda store, key: store.move(split_url(url)[1], key), writes=True, guard=guard)
+
+
+def inherit_permissions(prefix: str, replaced: Iterable[str], moves: Mapping[str, str]) -> None:
+    """Gives staged objects the permissions of the objects that they will replace, in a store that has permissions.
+
+    Args:
+        replaced: the names of the earlier output's objects, relative to ``prefix``.
+        moves: the URL of each staged object, by its final name.
+    """
+
+    def inherit(store: Store, folder: str) -> None:
+        staged_keys = {folder + name: split_url(url)[1] for name, url in moves.items()}
+        store._inherit_permissions([folder + name for name in replaced], staged_keys)
+
+    _call_store(prefix, inherit, writes=True)
 
 
 def write_with(url: str, work: Callable[[Store, str], T], *, guard: Callable[[], None] | None = None) -> T:

@@ -219,6 +219,14 @@ class Store:
         """Optional: lists a directory, recursively or not, and may omit names that do not start with ``stem``."""
         return self.list(prefix, False)
 
+    def _inherit_permissions(self, replaced: Sequence[str], moves: Mapping[str, str]) -> None:
+        """Gives staged objects the permissions of those that they are about to replace, if the store has any.
+
+        Args:
+            replaced: the keys of all objects of the earlier output.
+            moves: the key of each staged object, by its final key.
+        """
+
     def _forget_credentials(self) -> None:
         """Drops cached credentials. Called after access was denied, before the store is recreated."""
 

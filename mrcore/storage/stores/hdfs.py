@@ -30,6 +30,7 @@ import hdfs_native
 from hdfs_native.error import DataTransferError, FatalRPCError, GSSAPIError, NoSASLMechanism, RPCError, SASLError
 
 from mrcore.errors import InputError, UsageError, shown
+from mrcore.storage.filesystem.permissions import openness
 from mrcore.storage.stores.base import ObjectInfo, Store
 from mrcore.storage.stores.request_threads import is_cancelled, start_thread
 from mrcore.storage.stores.retries import RetryPolicy, TransientError, announce_retry
@@ -37,7 +38,7 @@ from mrcore.storage.stores.settings import read_timeout
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
     from typing import BinaryIO
 
     from mrcore.storage.stores.base import StoreSettings
@@ -303,6 +304,9 @@ class Hdfs(Store):
         folder, name = posixpath.split(f"/{key}")
         hidden = posixpath.join(folder, f".{name[:50]}.{os.urandom(8).hex()}.mrcore")  # a name has at most 255 bytes
         read = functools.partial(self._call, file.read) if isinstance(file, hdfs_native.FileReader) else file.read
+        old = self._status(key) if overwrite else None
+        if old is not None:
+            options.permission = 0o600  # until it gets the permissions of the old file
         writer = self._call(self._client.create, hidden, options)
         try:
             offset = 0
@@ -315,6 +319,8 @@ class Hdfs(Store):
             self._send(hidden, writer.close, self._timeout_s)
             if options.replication:
                 self._call(self._client.set_replication, hidden, replicas)
+            if old is not None:
+                self._copy_permissions(old, hidden)
             self._call(self._client.rename, hidden, f"/{key}", overwrite)
         except BaseException:
             # Marks the writer as closed. Its finalizer would try to complete the deleted file, and print the error.
@@ -335,6 +341,34 @@ class Hdfs(Store):
             status = self._call(self._client.get_file_info, path)  # this fails too if the NameNode is at fault
             failure = self._data_node_error(error)
             raise _PipelineError(failure, status, is_silence=is_silence) from None
+
+    def _status(self, key: str) -> Any:
+        """Returns the status of a file, or None if it does not exist."""
+        with contextlib.suppress(*_ABSENT):
+            return self._call(self._client.get_file_info, f"/{key}")
+        return None
+
+    def _inherit_permissions(self, replaced: Sequence[str], moves: Mapping[str, str]) -> None:
+        old_files = {key: status for key in replaced if (status := self._status(key)) is not None}
+        most_private = min(old_files.values(), key=lambda status: openness(status.permission), default=None)
+        for key, staged in moves.items() if most_private is not None else ():
+            self._copy_permissions(old_files.get(key, most_private), f"/{staged}")
+
+    def _copy_permissions(self, old: Any, path: str) -> None:
+        """Gives a file the mode and the ACL of the file with the status ``old``, and its owner and group if allowed."""
+        with contextlib.suppress(OSError):  # the cluster may have ACLs switched off
+            self._call(self._client.remove_acl, path)  # one that the file has inherited from its directory
+            if entries := self._call(self._client.get_acl_status, old.path).entries:
+                self._call(self._client.modify_acl_entries, path, entries)
+        mode = old.permission & 0o777
+        try:
+            if self._call(self._client.get_file_info, path).group != old.group:  # a file gets its directory's group
+                self._call(self._client.set_owner, path, None, old.group)
+        except PermissionError:  # a different group must not get more access than other users had
+            mode &= 0o707 | (mode & 0o007) << 3
+        self._call(self._client.set_permission, path, mode)
+        with contextlib.suppress(PermissionError):  # only the superuser may do this
+            self._call(self._client.set_owner, path, old.owner, None)
 
     def move(self, key: str, to: str) -> None:
         """Renames a file. It also succeeds if an earlier try renamed it but its response was lost."""
