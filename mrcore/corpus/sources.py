@@ -195,6 +195,7 @@ def write_step(
 ) -> Write:
     """Returns the final step for the arguments of :meth:`mrcore.Dataset.write_like`, or raises ``UsageError``."""
     check_reducers(reducers)
+    target.check_name("")
     single = target.single or not target.path
     if partition_by is not None and single:
         raise UsageError("partitions are subdirectories: write to a directory, or omit --partition-by (partition_by=)")

@@ -251,7 +251,9 @@ def _readers_of_encoded(
     replace = msgspec.structs.replace
     columns = lines.columns
     if text.formulas:
-        columns = tuple([replace(column, name=escape_name(column.name)) for column in columns])
+        columns = tuple(
+            [replace(column, name=escape_name(column.name, is_strict=text.is_strict)) for column in columns]
+        )
     readers = readers_of(replace(stage, emit=replace(lines, columns=columns, text=None)), types)
     if not text.compression:
         return readers
