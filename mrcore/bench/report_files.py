@@ -32,9 +32,9 @@ class ReportFiles:
     """
 
     def __init__(self, folder: str, *, overwrite: bool, baseline: str | None) -> None:
-        if not overwrite and _has_measurements(folder):
-            raise OutputExistsError(f"a report exists: {shown(folder)}: name another directory, or set --overwrite")
         self._folder = folder
+        self._overwrite = overwrite
+        self._check_free()
         own_path = os.path.realpath(Path(folder, NAMES[0]))
         self._replaces_baseline = baseline is not None and os.path.realpath(baseline) == own_path
         self.saved: list[str] = []
@@ -43,6 +43,8 @@ class ReportFiles:
         """Replaces both files, each atomically, if any run has been measured or has failed."""
         if not report.has_started():
             return
+        if not self.saved:
+            self._check_free()  # another benchmark may have saved its report during the first run
         is_accepted = report.is_complete() and not (report.options.has_checks() and report.failures)
         names = _NAMES_BESIDE_BASELINE if self._replaces_baseline and not is_accepted else NAMES
         paths = [os.path.join(self._folder, name) for name in names]
@@ -56,6 +58,11 @@ class ReportFiles:
                 with writing(os.fsencode(path)):
                     Path(path).unlink(missing_ok=True)
         self.saved = paths
+
+    def _check_free(self) -> None:
+        if not self._overwrite and _has_measurements(self._folder):
+            remedy = "name another directory, or set --overwrite"
+            raise OutputExistsError(f"a report exists: {shown(self._folder)}: {remedy}")
 
 
 def _replace(path: bytes, text: bytes) -> None:
