@@ -67,6 +67,9 @@ def tokens_plan(
     bos, eos = around
     if tokenizer is None:
         raise UsageError("no tokenizer: name a tokenizer.json or a Hugging Face model with --tokenizer (tokenizer=)")
+    if output.named_format and not to:
+        problem = f"token ids cannot be written as {output.named_format}, which the output's name implies"
+        raise UsageError(f"{problem}: name it *.npy or *.bin, or name a directory")
     to = to or ("npy" if output.single else "megatron")
     check_choice("to", to, tuple(LAYOUTS))
     if output.single and (to != "npy" or shard_tokens is not None or output.compression):

@@ -128,6 +128,11 @@ def test_a_single_file_gets_wide_ids_only_on_request(shell, here):
     assert (here / "narrow.bin").read_bytes() == struct.pack("<2H", 97, 98)
 
 
+def test_token_ids_are_not_written_under_the_name_of_a_table(shell, tokenizer):
+    done = shell.run("tokenize", "--tokenizer", tokenizer, write_corpus("in", ["ab"]), "-o", "ids.jsonl")
+    assert done.failed(2, "token ids cannot be written as jsonl", "*.bin") and not os.path.exists("ids.jsonl")
+
+
 def test_any_documents_can_be_tokenized(shell, tokenizer):
     texts, languages = multilingual(12)
     pq.write_table(pa.table({"body": texts, "lang": languages}), "a.parquet", row_group_size=5)
