@@ -519,6 +519,7 @@ UPGRADED = {
     "0.9.0": ("tumbling", "sessions-late", "python-windows", "python-sessions", "python-groups", "pairs", "one-column"),
     "0.10.0": ("detected-windows", "numeric-header-groups", "odd-rows", "odd-series", "counts", "sessions"),
     "0.11.0": ("prices-rows", "markers-windows", "times-filter", "dotted-capital-words", "process", "asof-join"),
+    "0.12.0": ("sliding", "groups", "python-dedup", "markers-is-null", "process-ttl", "interval-join"),
 }
 """Streams that one release begins and a later one runs, so that the state has traces of both; by the first release."""
 

@@ -27,7 +27,7 @@ import mrcore as mr
 ROOT = str(Path(__file__).resolve().parents[2])
 sys.path.append(ROOT)  # last, so that the installed mrcore comes first
 
-from tests.compatibility import archives, batch_cases, surface  # noqa: E402
+from tests.compatibility import archives, batch_cases, report_cases, surface  # noqa: E402
 
 IS_FIRST_RELEASE = mr.__version__ == "0.1.0"  # which had no rows, streams, service or cluster
 HAS_NEWER_CASES = mr.__version__ not in ("0.1.0", "0.9.0")
@@ -53,8 +53,16 @@ sys.addaudithook(kill_at_file)
 """The ``sitecustomize`` of the command and its workers."""
 SMALL_TABLE_FILES = "import mrcore.runtime.stages.table_steps as steps; steps.PRIVATE_BYTES = 0"
 """Its last line for joins, which otherwise write a table file only from megabytes of rows."""
-NEUTRAL_FOLDER = f"import os; os.getcwd = lambda: {archives.HERE!r}; os.getcwdb = os.getcwd().encode"
-"""That of a cluster's processes, because drivers send their current folder with each job."""
+NEUTRAL_MACHINE = f"""
+import os, socket
+
+os.getcwd = lambda: {archives.HERE!r}
+os.getcwdb = os.getcwd().encode
+socket.gethostname = lambda: "fixture-host"
+system = os.uname()
+os.uname = lambda: os.uname_result((system.sysname, "fixture-host", *system[2:]))
+"""
+"""That of a cluster's processes, whose logs record the driver's current folder and the names of the hosts."""
 SOCKETS = shutil.ignore_patterns("socket", "*.sock")
 
 
@@ -82,6 +90,13 @@ def outputs(folder):
             assert command(folder, f"{words} -o {name}/ -q") == 0, name
     with contextlib.chdir(folder):
         mr.read_text("text", encoding="utf-8").map(str.upper).write_text("lines", executor=mr.Inline())
+    shutil.rmtree(folder / "state", ignore_errors=True)
+
+
+def reports(folder):
+    report_cases.write_inputs(folder)
+    for name, (words, _) in report_cases.CASES.items():
+        assert command(folder, f"{words} -q") == 0, name
     shutil.rmtree(folder / "state", ignore_errors=True)
 
 
@@ -422,7 +437,7 @@ def clusters(folder):
         for name, text in batch_cases.TEXTS.items():
             archives.write_input(folder / log / name, text)
         site = folder.parent / "site"
-        archives.write_input(site / "sitecustomize.py", NEUTRAL_FOLDER)
+        archives.write_input(site / "sitecustomize.py", NEUTRAL_MACHINE)
         with cluster_case.Cluster(folder / log, log, {"PYTHONPATH": str(site)}) as cluster:
             for words in (
                 "cluster put texts text",
@@ -450,7 +465,7 @@ def main():
     if HAS_CASES_OF_0_12:
         kinds += [counted_ones, job_in_store, tasks_in_store]
     if HAS_CASES_OF_0_13:
-        kinds += [required_fields, compared_jobs]
+        kinds += [required_fields, compared_jobs, reports]
     os.umask(0o022)
     if "surface" in sys.argv[1:] or not sys.argv[1:]:
         found = surface.describe()
