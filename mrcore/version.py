@@ -1,3 +1,3 @@
 """The version of mrcore. It is written only here, and packaging reads it from this file."""
 
-__version__ = "0.13.0"
+__version__ = "0.14.0"

@@ -19,7 +19,8 @@ from pathlib import Path
 from tests.compatibility.releases.packages import fetch_tables
 
 HERE = Path(__file__).parent
-MANUALS = {"0.10.0": "6ca94d2b", "0.11.0": "e92018b2", "0.12.0": "cd61f336"}  # the commit of each release
+# The commit of each release.
+MANUALS = {"0.10.0": "6ca94d2b", "0.11.0": "e92018b2", "0.12.0": "cd61f336", "0.13.0": "bd2915fc"}
 # These pages print times and sizes of memory, so only their failures are compared.
 MEASURING_PAGES = {"docs/guides/bench.md", "docs/operations/observability.md", "docs/operations/tuning.md"}
 VARYING_TEXT = re.compile(r'"stream":"\w+"|mrcore-\d+-[0-9a-f]+\S*| \(\d:\d\d:\d\d\)')  # IDs, folders and durations
