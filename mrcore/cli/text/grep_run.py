@@ -225,7 +225,9 @@ def _write(pieces: Iterable[bytes], arguments: argparse.Namespace, is_complete: 
 
     spelling = COMMAND._replace(output="--output", single="")
     path = os.fsencode(arguments.output or "")
-    compression = target_of(path, spelling, single=True, compression=arguments.output_compression).compression
+    target = target_of(path, spelling, single=True, compression=arguments.output_compression)
+    target.check_name("text")
+    compression = target.compression
     if not path and os.isatty(1):
         raise UsageError(f"{compression} data is binary, and standard output is a terminal: name a file with --output")
     sink: FileSink | DescriptorSink = DescriptorSink(1)

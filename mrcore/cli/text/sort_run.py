@@ -295,7 +295,9 @@ def _single_sink(arguments: argparse.Namespace) -> FileSink | DescriptorSink:
     elif isinstance(sink, DescriptorSink):
         sink.is_raw = arguments.raw_control_chars
         sink.spelling = _SPELLING
-    sink.compression = target_of(path, _SPELLING, single=True, compression=arguments.output_compression).compression
+    target = target_of(path, _SPELLING, single=True, compression=arguments.output_compression)
+    target.check_name("text")
+    sink.compression = target.compression
     if sink.compression and not path and os.isatty(1):
         raise UsageError(f"{sink.compression} data is binary, and standard output is a terminal: name a file with -o")
     return sink
