@@ -116,7 +116,7 @@ def _perform(arguments: argparse.Namespace, closed: set[int]) -> int:
     status: int = _run_verb(arguments, closed)
     if sys.stdout is not None:
         write_out()
-    if arguments.verb in ("sort", "top", "distinct") and not arguments.quiet and first_path.endswith(_TABLE_SUFFIXES):
+    if arguments.verb in ("sort", "distinct") and not arguments.quiet and first_path.endswith(_TABLE_SUFFIXES):
         from mrcore.cli.guesses.tables_as_text import note_table_as_text
 
         note_table_as_text(arguments, first_path)
@@ -154,11 +154,16 @@ def _run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _skip_reports(arguments: argparse.Namespace) -> None:
-    """Removes the report files of an earlier job's output from ``arguments.paths``.
+    """Removes the reports of earlier jobs from ``arguments.paths``.
 
-    Readers skip them too, but a command creates several readers, and each would print its own note.
+    Readers skip them too, but a command creates several readers, and each would print its own note. The two paths of
+    a join are never a shell's expansion of a pattern.
     """
-    if len(getattr(arguments, "paths", ())) > 1 and not getattr(arguments, "all_files", True):
+    if (
+        arguments.verb != "join"
+        and len(getattr(arguments, "paths", ())) > 1
+        and not getattr(arguments, "all_files", True)
+    ):
         from mrcore.formats.discovery.paths import text_paths
 
         if len(data_paths := text_paths(arguments.paths)) < len(arguments.paths):

@@ -73,12 +73,12 @@ class ServedStream:
         Links that appear later are checked when the stream opens them. Existing links are checked now, because planning
         reads the first rows.
         """
-        from mrcore.connectors.files.confinement import confine_links
         from mrcore.connectors.files.listing import list_files
         from mrcore.connectors.files.open_file import open_file
         from mrcore.errors import InputError
         from mrcore.formats.discovery.paths import followed_paths, text_paths
         from mrcore.formats.discovery.skipping import Skipping
+        from mrcore.storage.inputs.confinement import confine_links
         from mrcore.storage.job_history.history_files import jobs_folder
 
         confine_links(self._order.roots, os.path.realpath(os.fsdecode(os.path.dirname(jobs_folder()))))

@@ -147,11 +147,15 @@ class TextSource(msgspec.Struct, frozen=True, array_like=True, tag="text"):
     Attributes:
         rows: how to read the rows, if the text consists of the values of one column. The rows are read from this
             source's spans.
+        skips_binary: a file that the planner has not inspected is skipped if it has a binary signature.
+        refuses_json: a pipe that holds JSON lines is an error.
     """
 
     spans: tuple[Span, ...]
     keys: KeyExtraction = LINES
     rows: RowSource | None = None
+    skips_binary: bool = False
+    refuses_json: bool = False
 
 
 class ElementSource(msgspec.Struct, frozen=True, array_like=True, tag="elements"):

@@ -10,6 +10,7 @@ from mrcore.formats.codecs.compressed import has_compressed_suffix
 from mrcore.formats.discovery.content import READABLE
 from mrcore.formats.discovery.inputs import find_inputs, sampled
 from mrcore.formats.discovery.paths import with_options_of
+from mrcore.formats.discovery.skipping import table_extension
 from mrcore.formats.registry import COLUMNAR, FORMATS, SUFFIXES
 
 TYPE_CHECKING = False
@@ -40,6 +41,7 @@ def format_of(paths: tuple[str | bytes, ...], *, raw: bool, check_start: StartCh
     """
     table_paths = with_options_of(paths, paths)
     table_paths.reader = "table"
+    table_paths.is_quiet = True  # which files are skipped depends on the format
     path_by_format: dict[str, bytes] = {}
     for source in _named_or_sampled(find_inputs(table_paths, raw=raw)):
         if form := _format_of(source, check_start):
@@ -63,8 +65,7 @@ def _named_or_sampled(inputs: list[Input]) -> list[Input]:
 
 def _format_by_name(path: bytes) -> str:
     """Returns the format that a file's suffix implies, ignoring a compression suffix, or empty if it is unknown."""
-    name = os.path.splitext(path)[0] if has_compressed_suffix(path) else path
-    return _SUFFIXES.get(os.path.splitext(name)[1].lower(), "")
+    return _SUFFIXES.get(table_extension(path), "")
 
 
 def check_format(name: str) -> str:

@@ -64,6 +64,7 @@ def csv_table(
     from mrcore.formats.csv.csv_schema import find_columns, find_dialect, with_later_decimal_commas
     from mrcore.formats.schemas.time_formats import split_types
 
+    options_of(paths).format = "csv"
     types, formats = split_types(types)
     declared_columns = _without_paths(schema_columns := _declared_columns(schema, types))
     paths = paths if declared_columns else _rereadable(paths, raw=raw)
@@ -245,6 +246,7 @@ def json_table(
 
     if duplicates not in DUPLICATES:
         raise UsageError(f"duplicates={duplicates!r}: write {' or '.join(DUPLICATES)}")
+    options_of(paths).format = "jsonl"
     keeps_last = duplicates == "last"
     types, formats = split_types(types)
     if declared_columns := _declared_columns(schema, types, is_json=True):
@@ -304,6 +306,7 @@ def columnar_table(
         types: the types that the user declared for partition columns.
     """
     format_info = file_format(form)
+    options_of(paths).format = format_info.name
     if worker_path := next((path for path in map(os.fsencode, paths) if split_host_path(path)), None):
         raise UsageError(
             f"cannot read {format_info.title} from a worker's disk: {shown(worker_path)}: move it to shared storage"

@@ -157,6 +157,19 @@ def test_a_link_counts_if_the_job_would_read_it(service):
     assert "not allowed" in service.ended(service.submit(inputs=["project"], options={"all-files": True}))["error"]
 
 
+def test_a_job_stops_at_a_link_to_a_folder_outside_the_roots(service):
+    for folder in service.folder / "outside", service.data / "beside", service.data / "linking":
+        folder.mkdir()
+        (folder / f"name-in-{folder.name}").write_text(f"{folder.name}\n")
+    (service.data / "linking" / "near").symlink_to("../beside")
+    assert service.ended(service.submit(inputs=["linking"], output="both"))["state"] == "succeeded"
+    assert b"".join(part.read_bytes() for part in service.data.glob("both/part-*")).count(b"\t1\n") == 2
+    (service.data / "beside" / "far").symlink_to(service.folder / "outside")
+    for inputs in (["linking"], ["linking/**/name*"]):
+        error = service.ended(service.submit(inputs=inputs))["error"]
+        assert "not allowed" in error and "linking/near/far:" in error and "name-in-outside" not in error
+
+
 def test_an_output_gives_no_other_file(service):
     identity = service.ended(service.submit(output="swapped"))["id"]
     out = service.data / "swapped"

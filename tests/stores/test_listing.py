@@ -130,8 +130,34 @@ def test_files_that_databricks_has_not_committed_are_skipped(memory, root, capsy
     for name in "t", "t/part-*", "**/*.csv":
         assert found(root, [name]) == [kept]
         assert "skipped files that Databricks marks as uncommitted" in capsys.readouterr().err
-    assert found(root, [running]) == [running]
-    assert "reading files that Databricks marks as uncommitted" in capsys.readouterr().err
+    with pytest.raises(InputError, match="the input has files that Databricks marks as uncommitted"):
+        find_inputs(text_paths([f"{root}/{kept}", f"{root}/{running}"]))
+
+
+@pytest.mark.parametrize("root", ["mem://b", "narrow://b"])
+def test_reports_are_left_out_unless_one_is_named_alone(memory, root):
+    data = "p/out/a.jsonl"
+    removed = "p/why/_removed.jsonl"
+    memory |= dict.fromkeys((data, removed, "p/why/index.jsonl"), b"{}\n") | {"p/why/_mrcore_report": b""}
+    for names in ["p"], ["p/*"], ["p/*/*.jsonl"], ["**"], ["**/*.jsonl"], ["p/out", "p/why"], [data, removed]:
+        assert found(root, names) == [data]
+    assert found(root, [removed]) == [removed]
+    for name in "p/why", "p/why/*.jsonl":
+        with pytest.raises(InputError, match="name one of its files"):
+            find_inputs(text_paths([f"{root}/{name}"]))
+
+
+def test_names_with_an_underscore_and_binary_files_follow_the_local_rules(memory):
+    memory |= {"t/a.csv": b"v\n1\n", "t/_b.csv": b"v\n2\n", "t/_c.json": b"{}"}
+    assert mr.read_csv("mem://b/t").collect(mr.Inline()) == [{"v": 2}, {"v": 1}]
+    memory["t/_old/a.csv"] = b"v\n4\n"
+    for name in "t", "t/**/*.csv":
+        with pytest.raises(InputError, match="holds data files: mem://b/t/_old,"):
+            mr.read_csv(f"mem://b/{name}")
+    assert mr.read_csv(["mem://b/t", "mem://b/t/_old"]).size(executor=mr.Inline()) == 3
+    memory |= {f"text/{number:02}": b"a\n" for number in range(60)} | {"text/.a.swp": b"b"}
+    memory |= dict.fromkeys(("text/00", "text/41", "text/42"), b"\x89PNG\r\n\x1a\n\0")
+    assert mr.read_text("mem://b/text").words().count().collect(mr.Inline()) == [(b"a", 57)]
 
 
 def test_a_folder_is_whole_although_a_subfolder_was_listed_before(memory):
@@ -209,13 +235,14 @@ def parquet(**columns):
     ("log", "kind"),
     [("_delta_log/0.json", "Delta Lake"), (".hoodie/1.commit", "Hudi"), ("metadata/v1.metadata.json", "Iceberg")],
 )
-def test_tables_with_a_log_are_refused(memory, capfd, log, kind):
+def test_tables_with_a_log_are_refused(memory, log, kind):
     memory |= {f"t/{log}": b"{}", "t/data/k=1/a.parquet": parquet(n=[1])}
-    for url in ("t", "t/data", "t/data/k=1/", "t/**/*.parquet", "t/data/*/a*"):
+    for url in ("t", "t/data", "t/data/k=1/", "t/**/*.parquet", "t/data/*/a*", "t/data/k=1/a.parquet"):
         with pytest.raises(InputError, match=f"a {kind} table, .*: mem://b/t:"):
             mr.read_parquet(f"mem://b/{url}")
-    assert mr.read_parquet("mem://b/t/data/k=1/a.parquet").select("n").collect(mr.Inline()) == [{"n": 1}]
-    assert f"in the {kind} table mem://b/t, and may hold deleted rows" in capfd.readouterr().err
+    assert mr.read_parquet("mem://b/t/data/k=1/a.parquet", all_files=True).select("n").collect(mr.Inline()) == [
+        {"n": 1}
+    ]
 
 
 # ---- real servers -------------------------------------------------------------------------------

@@ -16,7 +16,9 @@ _DELIMITERS = {"tab": "\t", "\\t": "\t", "\\x01": "\x01", "\\001": "\x01"}  # sp
 
 def add_all_files(group: argparse._ActionsContainer) -> None:
     """Adds ``--all-files``, which reads the files that are normally skipped."""
-    group.add_argument("--all-files", action="store_true", help="also read hidden files, metadata files and READMEs")
+    group.add_argument(
+        "--all-files", action="store_true", help="also read hidden, metadata and binary files, and READMEs"
+    )
 
 
 def add_store(group: argparse._ActionsContainer) -> None:

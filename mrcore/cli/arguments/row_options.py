@@ -7,12 +7,14 @@ import functools
 import os
 import re
 
+from mrcore.base.shell import quote_path
 from mrcore.base.urls import is_url
+from mrcore.cli.arguments.encoding_options import decoding_in
 from mrcore.cli.arguments.input_options import columnar_form_of, delimiter_of, input_paths, types_of
 from mrcore.cli.arguments.options import add_form
 from mrcore.cli.arguments.server_options import add_topic_input, names_server
-from mrcore.cli.parser import Parser
-from mrcore.errors import InputError, UsageError, shown
+from mrcore.cli.parser import DefaultValue, Parser
+from mrcore.errors import ErrorCode, InputError, UsageError, code_of, shown, suppress_unless_outage, with_code_of
 from mrcore.formats.registry import COLUMNAR
 
 TYPE_CHECKING = False
@@ -34,6 +36,7 @@ _CSV_OPTION_DEFAULTS: dict[str, tuple[object, ...]] = {
     "errors": ("strict",),
 }
 """The CSV-only options, each with the values that count as not set."""
+_TEXT_OPTIONS = {"--encoding", "--errors"}  # CSV options that also apply to plain text
 _TEXT_NAME = r"\.(txt|log)(\.(gz|bz2|xz|zst|lz4))?$"
 
 
@@ -127,6 +130,13 @@ def _table_of(arguments: argparse.Namespace, types: Mapping[str, str], paths: Pa
         has_workers = getattr(arguments, "workers", 0) != 0 and arguments.executor == "local"
         find = functools.partial(find_columns, has_workers=has_workers)
         return columnar_table(paths, columnar_form_of(arguments, form), find, arguments.schema, types=types)
+    is_stated = arguments.format or arguments.schema or types or {*csv_flags} - _TEXT_OPTIONS
+    if arguments.verb in ("head", "convert") and not is_stated and not all(map(_has_csv_name, paths)):
+        from mrcore.formats.discovery.inputs import find_inputs
+        from mrcore.formats.plain_text import check_not_plain_text
+
+        paths.format = form
+        check_not_plain_text(find_inputs(paths, raw=raw))
     from mrcore.formats.csv.csv_dialect import CsvOptions
 
     options = CsvOptions(
@@ -153,6 +163,10 @@ def _table_of(arguments: argparse.Namespace, types: Mapping[str, str], paths: Pa
     return table
 
 
+def _has_csv_name(path: str | bytes) -> bool:
+    return os.fsdecode(path).endswith((".csv", ".tsv", ".csv.gz"))
+
+
 def _note_header_of_text(table: Table) -> None:
     """Warns if the first line of a .txt or .log file is used as a CSV header although the user did not ask for it."""
     path = os.fsdecode(table.paths[0])
@@ -172,14 +186,12 @@ def _refuse_warc(path: bytes, start: bytes) -> None:
         raise InputError(f"the input is an ARC file, not a table: {shown(path)}: {remedy}")
     if b"WARC/" not in start:
         return
-    import shlex
-
     from mrcore.corpus.warc import is_warc
     from mrcore.storage.inputs.mapped import STDIN, shown_name
 
     if is_warc(start):
         is_piped = shown_name(path) == STDIN
-        command = shlex.join(["mrcore", "extract", "-o", "pages/", "-" if is_piped else os.fsdecode(path)])
+        command = f"mrcore extract -o pages/ {quote_path(STDIN if is_piped else path)}"
         name = "standard input" if is_piped else shown(path)
         raise InputError(
             f"the input is a WET or WARC file, not a table: {name}: to convert it to JSON Lines, run: {command}"
@@ -210,6 +222,108 @@ def csv_options_in(arguments: argparse.Namespace) -> list[str]:
         for name, defaults in _CSV_OPTION_DEFAULTS.items()
         if getattr(arguments, name) not in defaults
     ]
+
+
+def text_of_files(arguments: argparse.Namespace) -> Scan:
+    """Returns the plan node that reads a counting command's text: the files' lines, or the column ``--field``.
+
+    Without ``--field``, the text of JSON lines is their field ``text``.
+    """
+    from mrcore.plan.nodes import Scan
+
+    if arguments.field is not None:
+        if arguments.format == "text":
+            raise UsageError("--format text reads plain lines, which have no fields: remove it or --field")
+        return column_of(arguments)
+    counts_words = getattr(arguments, "of", None) != "lines"
+    if arguments.format == "jsonl" and counts_words:
+        return _text_field_of(arguments, os.fsencode(arguments.paths[0]))
+    is_table = arguments.format not in (None, "text")
+    if is_table or {*csv_options_in(arguments)} - _TEXT_OPTIONS or arguments.duplicates != "error":
+        raise UsageError(
+            "--format, --duplicates and the CSV options read the input as a table, so they require a text column: "
+            "add --field COLUMN"
+        )
+    paths = input_paths(arguments, is_table=False)
+    paths.decoding = decoding_in(arguments)
+    raw = arguments.compression == "none"
+    if counts_words and not raw and arguments.format is None:
+        paths.refuses_json = True
+        if json_path := _find_json_input(paths, arguments):
+            return _text_field_of(arguments, json_path)
+    return Scan(paths, raw=raw)
+
+
+def _find_json_input(paths: Paths, arguments: argparse.Namespace) -> bytes:
+    """Returns the path of the first file if all the input files are JSON, and otherwise empty bytes.
+
+    Raises:
+        UsageError: only some files are JSON lines, or CSV would be split at white space.
+    """
+    from mrcore.formats.discovery.inputs import Found, find_inputs
+    from mrcore.formats.discovery.paths import LastListing
+
+    inputs = []
+    is_followed = getattr(arguments, "follow", False)
+    paths.is_quiet = is_followed  # a stream skips other files
+    with suppress_unless_outage(InputError):  # the job reports it, and a stream may wait for its files
+        inputs = find_inputs(paths)
+        paths.found = LastListing([] if is_followed else [Found(paths, False, tuple(inputs))])
+    paths.is_quiet = False
+    if not any(source.first_byte == b"{" or source.packing or _has_table_name(source.path) for source in inputs):
+        return b""
+    from mrcore.formats.counted_tables import are_csv, data_files, find_json
+    from mrcore.formats.discovery.content import json_as_text_error
+
+    files = data_files(inputs, {*map(os.fsencode, paths)})
+    # With a tokenizer or --of, the user has chosen how delimiters are treated.
+    is_default = arguments.tokenizer == "whitespace" and isinstance(
+        getattr(arguments, "of", DefaultValue()), DefaultValue
+    )
+    if is_default and are_csv(files):
+        raise UsageError(_csv_as_text_message(arguments, files[0].path))
+    json_file, is_all_json = find_json(files)
+    if json_file is not None and not is_all_json:
+        raise json_as_text_error(json_file.path, "count the JSON files separately, with --field to name their text")
+    return b"" if json_file is None else json_file.path
+
+
+def _has_table_name(path: bytes) -> bool:
+    """Whether a name may be that of JSON or CSV. This is a quick test for very many files."""
+    return path[-6:].lower().endswith((b"json", b".jsonl", b".csv"))
+
+
+def _csv_as_text_message(arguments: argparse.Namespace, path: bytes) -> str:
+    """Returns the error message for CSV that a counting command would split at white space."""
+    from mrcore.cli.guesses.equivalents import WITH_TABLE
+    from mrcore.cli.guesses.recipes import format_advice
+
+    message = (
+        f"the input is CSV, whose header and delimiters are not words: {shown(path)}: name the column that holds the "
+        "text with --field, or count the raw text with --format text"
+    )
+    if arguments.verb not in WITH_TABLE:
+        return message
+    counts = [str(arguments.top)] if arguments.verb == "top" else []
+    return f"{message}; {format_advice(WITH_TABLE[arguments.verb], [*counts, os.fsdecode(path)])}"
+
+
+def _text_field_of(arguments: argparse.Namespace, path: bytes) -> Scan:
+    """Returns the plan node that reads the field ``text`` of JSON input, of which ``path`` is the first file."""
+    from mrcore.formats.discovery.content import NAME_THE_FIELD, json_as_text_error
+
+    if getattr(arguments, "follow", False):
+        raise json_as_text_error(path, "count a field without --follow, using --field, or in a Python stream")
+    if arguments.tokenizer.startswith("regex:"):  # the pattern may well be meant for the keys and quotes
+        raise json_as_text_error(path, "apply the pattern to one field with --field, as in --field text")
+    arguments.field = "text"
+    arguments.format = "jsonl"
+    try:
+        return column_of(arguments)
+    except UsageError as error:
+        if code_of(error)[0] != ErrorCode.MISSING_COLUMN:
+            raise
+        raise with_code_of(error, json_as_text_error(path, f"{error}: {NAME_THE_FIELD}")) from None
 
 
 def column_of(arguments: argparse.Namespace) -> Scan:

@@ -36,7 +36,7 @@ def add_kafka_config(group: argparse._ActionsContainer) -> None:
 def add_topic_input(parser: Parser) -> None:
     """Adds the options for reading Kafka topics to a command that has ``--format``."""
     group = parser.group(_GROUP)
-    _add_choices(parser, "--format", MESSAGE_FORMATS, ". Kafka topics use jsonl (default), csv, text or avro")
+    add_choices(parser, "--format", MESSAGE_FORMATS, ". Kafka topics use jsonl (default), csv, text or avro")
     parser.epilog = f"{str(parser.epilog).rstrip()}\n\n{TOPIC_HELP}"
     group.add_argument(
         "--start",
@@ -78,7 +78,7 @@ def add_consumer_group(parser: Parser) -> None:
 def add_server_output(parser: Parser, format_flag: str = "--to") -> None:
     """Adds the options for writing to a Kafka topic or a PostgreSQL table to a command that has ``-o``."""
     group = parser.group(_GROUP)
-    _add_choices(parser, format_flag, ("text",), ". Kafka topics use jsonl (default), csv or text")
+    add_choices(parser, format_flag, ("text",), ". Kafka topics use jsonl (default), csv or text")
     parser.set_defaults(format_flag=format_flag)
     group.add_argument(
         "--table", metavar="NAME", help="table to write to, with -o postgresql://USER@HOST:PORT/DATABASE"
@@ -105,7 +105,7 @@ def add_server_output(parser: Parser, format_flag: str = "--to") -> None:
     add_kafka_config(group)
 
 
-def _add_choices(parser: Parser, flag: str, choices: tuple[str, ...], extra_help: str) -> None:
+def add_choices(parser: Parser, flag: str, choices: tuple[str, ...], extra_help: str) -> None:
     """Extends the choices and the help text of an existing option."""
     action = parser._option_string_actions[flag]
     action.choices = (*(action.choices or ()), *choices)

@@ -42,7 +42,8 @@ def add_parser(verbs: Commands) -> None:
     """Registers ``mrcore head``."""
     about = (
         "Print the first rows as a table that fits the terminal, or as CSV if the output is redirected. Only the "
-        "start of the input is read, even if it is compressed, unless you use options such as --where or --sort."
+        "start of the input is read, even if it is compressed, unless you use options such as --where or --sort. "
+        "The lines of a log or of other plain text are printed unchanged."
     )
     parser = add_verb(verbs, "head [options] [PATH ...]", "print the first rows", _EXAMPLES, STEPS_HELP, about=about)
     parser.set_defaults(run=run, output=None)
@@ -62,12 +63,19 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.dataflow.dataset import Dataset
     from mrcore.formats.csv.csv_header import encode_below_header
     from mrcore.formats.csv.csv_single_header import single_header
+    from mrcore.formats.plain_text import PlainTextError
     from mrcore.plan.properties import columns_of
 
     check_row_steps(arguments)
     count = _count_of(arguments)
     check_input_and_output(arguments, closed)
-    table = with_row_steps(Dataset[object](rows_of(arguments, arguments.where)), arguments)
+    try:
+        table = with_row_steps(Dataset[object](rows_of(arguments, arguments.where)), arguments)
+    except PlainTextError:
+        if arguments.where or arguments.select or needs_all_rows(arguments):
+            raise
+        _print_lines(count, arguments)
+        return 0
     columns = columns_of(table.plan) or ()
     names = [column.name for column in columns]
     is_terminal = needs_escapes(1) and not arguments.raw_control_chars
@@ -87,6 +95,20 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     text = b"".join(lines).decode(errors="backslashreplace")  # values may not be valid UTF-8
     write_pieces([text.encode()], is_raw=arguments.raw_control_chars)
     return 0
+
+
+def _print_lines(count: int, arguments: argparse.Namespace) -> None:
+    """Prints the first ``count`` lines of plain text unchanged."""
+    from mrcore.cli.arguments.encoding_options import decoding_in
+    from mrcore.cli.arguments.input_options import input_paths
+    from mrcore.dataflow.dataset import Dataset
+    from mrcore.dataflow.executors import Inline
+    from mrcore.plan.nodes import Scan
+
+    paths = input_paths(arguments, is_table=True)
+    paths.decoding = decoding_in(arguments)
+    lines = Dataset[bytes](Scan(paths, raw=arguments.compression == "none")).take(count, Inline()) if count else []
+    write_pieces([line + b"\n" for line in lines], is_raw=arguments.raw_control_chars)
 
 
 def _count_of(arguments: argparse.Namespace) -> int:

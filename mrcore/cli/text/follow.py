@@ -87,7 +87,7 @@ def check_follows(arguments: argparse.Namespace) -> bool:
 
 def follow(keys: KeyExtraction, arguments: argparse.Namespace) -> int:
     """Counts words as a stream until it is stopped, and returns the exit status."""
-    return run_stream(arguments, lambda spool: _sink_of(keys, _text_of(keys, arguments, spool), arguments))
+    return run_stream(arguments, lambda spool: _sink_of(keys, _text_of(arguments, spool), arguments))
 
 
 def run_stream(arguments: argparse.Namespace, make_sink: Callable[[bytes], Sink]) -> int:
@@ -122,14 +122,14 @@ def run_stream(arguments: argparse.Namespace, make_sink: Callable[[bytes], Sink]
     return 0
 
 
-def _text_of(keys: KeyExtraction, arguments: argparse.Namespace, spool: bytes) -> Node:
+def _text_of(arguments: argparse.Namespace, spool: bytes) -> Node:
     """Returns the plan node that follows the input text: topics, growing files, or standard input via ``spool``."""
     from msgspec.structs import replace
 
-    from mrcore.cli.jobs.graph_run import text_of, text_of_files
+    from mrcore.cli.arguments.row_options import text_of_files
+    from mrcore.cli.jobs.graph_run import text_of
     from mrcore.dataflow.readers.listening import listen
     from mrcore.formats.discovery.paths import options_of, with_options_of
-    from mrcore.formats.json.json_words import are_words, note_json_names
     from mrcore.formats.text.encodings import is_read_by_lines
     from mrcore.plan.nodes import FollowedScan
 
@@ -144,8 +144,6 @@ def _text_of(keys: KeyExtraction, arguments: argparse.Namespace, spool: bytes) -
         paths.decoding = ""
     elif decoding and not is_read_by_lines(decoding):
         raise UsageError(f"--follow cannot decode {arguments.encoding} line by line: pipe the text through iconv")
-    if scan.form is None and are_words(keys.tokenizer):
-        note_json_names(map(os.fsencode, paths))
     if reads_files:
         return FollowedScan(paths, raw=scan.raw)
     if len(paths) > 1 or not spool:

@@ -42,7 +42,8 @@ RE2, however many strings there are.
 rejects -o if the pattern could give a shorter match.
 
 PATH is a file, a directory, a quoted glob, a URL, or - for standard input. Compressed files are decompressed. A
-directory is searched recursively in path order. By default, the search includes symlinks to files.
+directory is searched recursively in path order. By default, the search follows symlinks, and visits each directory
+once.
 
 mrcore searches several files, or several parts of a large file, in parallel. The output is still in input order.
 
@@ -237,7 +238,7 @@ def parse(parser: Parser, words: Sequence[str]) -> argparse.Namespace:
     elif arguments.recursive:
         arguments.links = "none"
     else:
-        arguments.links = "files"
+        arguments.links = "once"
     arguments.recursive |= arguments.dereference_recursive
     if arguments.output == "":
         raise UsageError("empty output path: name a file with --output")

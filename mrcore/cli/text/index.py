@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 
 from mrcore.cli.arguments.options import add_common, add_keys, add_verb, keys_of
+from mrcore.cli.arguments.server_options import add_choices
 from mrcore.cli.parser import Commands
 
 _EXAMPLES = """\
@@ -28,6 +29,7 @@ def add_parser(verbs: Commands) -> None:
     parser.set_defaults(run=run)
     parser.common.add_argument("--counts", action="store_true", help="add frequencies: 'word TAB file:count,...'")
     add_keys(parser)
+    add_choices(parser, "--format", ("text",), "")
     add_common(parser)
 
 

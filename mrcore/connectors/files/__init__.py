@@ -8,8 +8,8 @@ and its rotated files. This package delivers bytes and file positions. Sources w
   rotated unobserved. ``wake_up``, ``writers`` and ``idle_timer`` detect changes, writers and idleness.
 - Tracking: ``active_partitions`` holds the active partitions, ``known_files`` and ``rotated_files`` the finished files,
   and ``renamed_logs`` the renamed files that may still grow. ``delegation`` connects them to worker processes.
-- Reading: ``growing`` is the interface, ``open_file`` and ``compressed_file`` read plain and compressed files,
-  ``descriptors`` limits open files, and ``confinement`` restricts symbolic links.
+- Reading: ``growing`` is the interface, ``open_file`` and ``compressed_file`` read plain and compressed files, and
+  ``descriptors`` limits open files.
 - Rotation: ``identity`` defines file keys and positions, ``rotation`` parses names, ``copies`` compares content, and
   ``lineage_finder`` searches for the files of a log.
 - Saved positions: ``cut`` passes them to batch jobs. ``changed_inputs``, ``remount`` and ``lost_epochs`` adapt them on

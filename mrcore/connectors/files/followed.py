@@ -327,7 +327,7 @@ class FileFollower:
         previously_skipped = self._skipped
         options = self._options
         if previously_skipped is None and options.reader == "table" and not options.all_files:
-            check_unversioned(filter(has_binary_name, [entry.place[1] for entry in listed]), options, are_named=False)
+            check_unversioned(filter(has_binary_name, [entry.place[1] for entry in listed]))
         self._skipped = {path: (previously_skipped or {}).get(path, now_s) for path in skipping.skipped}
         if previously_skipped is None or any(now_s - since >= SKIPPED_S for since in self._skipped.values()):
             skipping.report_skipped()

@@ -13,7 +13,6 @@ import re
 import time
 from typing import NamedTuple
 
-from mrcore.connectors.files.confinement import is_allowed
 from mrcore.connectors.files.copies import Match, compare, compare_open, is_extended_by, shared_size
 from mrcore.connectors.files.identity import HEAD_BYTES, FileStatus, Key, Position, resolved
 from mrcore.connectors.files.open_file import OpenFile, names_of, open_file, opened
@@ -25,6 +24,7 @@ from mrcore.connectors.files.rotation import (
     rotated_file,
     rotated_in,
 )
+from mrcore.storage.inputs.confinement import is_allowed
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

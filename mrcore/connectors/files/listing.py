@@ -6,6 +6,7 @@ program may still be creating are also skipped (:mod:`mrcore.formats.discovery.s
 
 from __future__ import annotations
 
+import contextlib
 import fnmatch
 import glob
 import os
@@ -15,6 +16,7 @@ from mrcore.errors import InputError, shown
 from mrcore.formats.discovery.epoch_folders import outputs_of
 from mrcore.formats.discovery.inputs import expand_pattern, find_inputs, walk_folder
 from mrcore.formats.discovery.paths import followed_paths
+from mrcore.formats.discovery.report_folders import is_report_folder, report_folder_error
 from mrcore.formats.discovery.skipping import Skipping
 from mrcore.storage.epochs.replaced import CURRENT
 
@@ -35,6 +37,8 @@ def list_files(path: bytes, skipping: Skipping, *, is_bounded: bool) -> list[tup
     if is_bounded:
         paths = [source.path for source in find_inputs((path,))]
     else:
+        if is_report_folder(path):
+            raise report_folder_error(path)
         paths = sorted(walk_folder(path, skipping) if os.path.isdir(path) else expand_pattern(path, skipping))
         _check_epochs(paths)
     statuses = [(file_path, status_of(file_path)) for file_path in paths]
@@ -49,8 +53,21 @@ def covers(path: bytes, directory: bytes, reader_paths: Iterable[str | bytes] = 
         directory: the absolute path of the directory to test.
         reader_paths: the reader's paths, which carry its options.
     """
-    names = directory.split(b"/")
     skipping = Skipping(followed_paths(reader_paths, ()))
+    if _covers(path, directory, skipping):
+        return True
+    # A link in the input may lead to the directory, or to one of its parents.
+    with contextlib.suppress(InputError):  # the stream reports it
+        if os.path.isdir(path):
+            walk_folder(path, skipping)
+        elif glob.has_magic(path):
+            expand_pattern(path, skipping)
+    return any(_covers(os.path.realpath(link), directory, skipping) for link in skipping.links)
+
+
+def _covers(path: bytes, directory: bytes, skipping: Skipping) -> bool:
+    """Is :func:`covers` without the symlinks below ``path``."""
+    names = directory.split(b"/")
     if os.path.isdir(path) or not glob.has_magic(path):
         parts = os.path.realpath(path).rstrip(b"/").split(b"/")
         names = os.path.realpath(directory).split(b"/")

@@ -11,7 +11,6 @@ import os
 
 from xxhash import xxh3_64_intdigest
 
-from mrcore.connectors.files.confinement import check_link
 from mrcore.connectors.files.identity import (
     HEAD_BYTES,
     NO_CHECKSUM,
@@ -27,6 +26,7 @@ from mrcore.formats.codecs.compressed import has_compressed_suffix
 from mrcore.formats.registry import TRAILERS
 from mrcore.kernels.system.process import file_status
 from mrcore.storage.filesystem.files import open_above_stdio, read_error, reading
+from mrcore.storage.inputs.confinement import check_link
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -131,8 +131,8 @@ def read_text(
             as they are.
         follow: keep reading as files grow and new files appear, which makes the dataset a stream. For example,
             ``words().count().changes()`` then emits updated word counts.
-        all_files: in directories and patterns, also read bookkeeping files such as ``.git``, ``_temporary`` and
-            ``*.crc``.
+        all_files: in directories and patterns, also read binary files, editors' swap files, and bookkeeping files such
+            as ``.git``, ``_temporary`` and ``*.crc``.
         delimiter: the string that ends a record, instead of LF: for example, ``"\n\n"`` for paragraphs, or ``"\0"``.
             It may have up to 1,024 bytes. A file is divided as by Python's ``split(delimiter)``, except that an
             empty last record is dropped. With a delimiter, later steps run in Python, each compressed file is read
@@ -264,7 +264,8 @@ def read_csv(
         compression: whether to decompress files: ``"auto"`` or ``"none"``; see :func:`read_text`.
         follow: keep reading as files grow and new files appear. The dataset is then an unbounded stream: it needs a
             ``window()`` and a sink with ``state=``.
-        all_files: in directories and patterns, also read READMEs, and names that begin with ``.`` or ``_``.
+        all_files: in directories and patterns, also read hidden files, READMEs, metadata files and directories such as
+            ``_old``. It also permits naming the files of a Delta Lake table.
         hive_partitioning: which ``name=value`` directories, such as ``year=2026/``, become columns. With None, these
             are the directories below a directory that you pass, or in a glob pattern. True uses all such directories in
             the paths, and False uses none.

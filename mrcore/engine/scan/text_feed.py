@@ -16,8 +16,13 @@ from mrcore.engine.text.combiner import TokenTooLong, UndecodableText
 from mrcore.errors import BudgetError, shown
 from mrcore.formats.codecs.compressed import HEAD_BYTES, check_head, large_window, packing_of
 from mrcore.formats.codecs.decompression import DEFAULT_WINDOW_LIMIT, Decompressor, memory_of, window_error
-from mrcore.formats.discovery.content import content_of, not_text_error
-from mrcore.formats.json.json_words import report_json_pipe
+from mrcore.formats.discovery.content import (
+    NAME_THE_FIELD,
+    content_of,
+    is_json_object,
+    json_as_text_error,
+    not_text_error,
+)
 from mrcore.kernels.base.fault import TruncatedError
 from mrcore.storage.filesystem.files import reading
 from mrcore.storage.filesystem.mapping import NoMappingError
@@ -38,12 +43,15 @@ BLOCK_LEAST = 2 * MIB  # the smallest downloaded block of an object that is wort
 TASK_BYTES = 512 * MIB  # an upper bound on a task's tables and buffers, however large its memory budget is
 
 
-def feed_span(feed: KeyFeed, span: Span, progress: Callable[[int], None], *, copied: bool) -> int:
+def feed_span(
+    feed: KeyFeed, span: Span, progress: Callable[[int], None], *, copied: bool, refuses_json: bool = False
+) -> int:
     """Feeds the keys of a span to ``feed``, and returns the span's size in bytes.
 
     Args:
         progress: called with the number of bytes consumed since the last call.
         copied: read the file instead of mapping it.
+        refuses_json: a pipe that holds JSON lines is an error.
 
     Raises:
         InputError: the file cannot be read, or has changed.
@@ -52,7 +60,14 @@ def feed_span(feed: KeyFeed, span: Span, progress: Callable[[int], None], *, cop
     """
     if span.is_stream:
         with open_input(span.place) as fd:
-            return _feed_stream(feed, span.path, lambda view, _: os.readv(fd, [view]), progress, look=not span.raw)
+            return _feed_stream(
+                feed,
+                span.path,
+                lambda view, _: os.readv(fd, [view]),
+                progress,
+                look=not span.raw,
+                refuses_json=refuses_json,
+            )
     if feed.can_map and not is_remote(span.place):
         with contextlib.suppress(NoMappingError):  # raised before anything is fed
             return _feed_mapped(feed, span, progress, copied=copied)
@@ -222,7 +237,7 @@ def _feed_stream(
     size: int | None = None,
     *,
     look: bool = False,
-    is_pipe_start: bool = False,
+    refuses_json: bool = False,
     may_grow: bool = True,
 ) -> int:
     """Reads text through a buffer and feeds it. Returns the number of bytes fed.
@@ -232,7 +247,7 @@ def _feed_stream(
         base: the file offset of the first byte.
         size: the number of bytes to read, or None to read to the end.
         look: whether to inspect the first bytes, to reject binary content and to detect compression.
-        is_pipe_start: whether to warn if the text looks like JSON.
+        refuses_json: whether it is an error if the first line is a JSON object.
         may_grow: whether the buffer grows for a token that fills it. If not, feeding stops before that token.
     """
     buffer = bytearray(STREAM_BUFFER)
@@ -262,13 +277,14 @@ def _feed_stream(
             if packing := packing_of(path, head):
                 check_window(path, packing, feed)
                 return _feed_packed(
-                    feed, path, _prefixed_reader(bytes(buffer[:buffered_bytes]), read), packing, progress
+                    feed, path, _prefixed_reader(bytes(buffer[:buffered_bytes]), read), packing, progress, refuses_json
                 )
             look = False
-            is_pipe_start = True
-        if is_pipe_start:
-            report_json_pipe(path, buffer[: min(buffered_bytes, HEAD_BYTES)])
-            is_pipe_start = False
+        if refuses_json:
+            line, newline, _ = bytes(buffer[: min(buffered_bytes, HEAD_BYTES)]).lstrip().partition(b"\n")
+            if is_json_object(line, is_whole=bool(newline)):
+                raise json_as_text_error(path, NAME_THE_FIELD)
+            refuses_json = False
         feed.locate(base + total - buffered_bytes)
         if not is_last and buffered_bytes < 2 * partial_token_bytes:
             continue  # retry a long token only when its length has doubled, so that the total cost stays linear
@@ -286,10 +302,12 @@ def _feed_stream(
             buffer[:buffered_bytes] = buffer[bytes_fed : bytes_fed + buffered_bytes]
 
 
-def _feed_packed(feed: KeyFeed, path: bytes, read: ReadInto, packing: str, progress: Callable[[int], None]) -> int:
+def _feed_packed(
+    feed: KeyFeed, path: bytes, read: ReadInto, packing: str, progress: Callable[[int], None], refuses_json: bool
+) -> int:
     """Decompresses a stream of format ``packing`` and feeds its text. Returns the number of bytes fed."""
     text = Decompressor(read, packing, path)
-    return _feed_stream(feed, path, lambda view, _: text.readinto(view), progress, is_pipe_start=True)
+    return _feed_stream(feed, path, lambda view, _: text.readinto(view), progress, refuses_json=refuses_json)
 
 
 def check_window(path: bytes, packing: str, feed: KeyFeed) -> None:

@@ -22,11 +22,13 @@ from typing import Any
 
 import msgspec
 
+from mrcore.base.findings import Kind, report
 from mrcore.engine.spec import RowSource, TextSource
-from mrcore.errors import InputError
+from mrcore.errors import InputError, shown
 from mrcore.formats.codecs.compressed import HEAD_BYTES, CompressedError, check_head, kind_of, packing_of
-from mrcore.formats.discovery.content import content_of, not_rows_error
-from mrcore.formats.discovery.inputs import RECODED, STREAM
+from mrcore.formats.discovery.content import SKIPPED_BINARY, content_of, is_binary, not_rows_error
+from mrcore.formats.discovery.inputs import RECODED, SNIFF_FILE_BYTES_MIN, STREAM
+from mrcore.formats.discovery.skipping import INCLUDE
 from mrcore.formats.row_form import Columnar
 from mrcore.storage.filesystem.files import is_file_locked, open_above_stdio, reading, writing
 from mrcore.storage.inputs.mapped import MAP_MIN, open_input, read_unchanged, sample
@@ -52,6 +54,7 @@ _BUFFERS = 2 << 20  # bytes of buffers in addition to the decompression library'
 COLUMN_BYTES = 256 << 10  # bytes of a column's text fed at a time, which stay in the L2 cache
 _SKIP_BYTES = 64 << 20  # when a piece is recreated, the text before it is written and discarded in steps of this size
 _PAUSES_S = (0.001, 0.05)  # the initial and the maximum interval between polls for a piece
+_SKIPPED_BINARY = Kind("", SKIPPED_BINARY, f"to read everything, add {INCLUDE}")
 
 
 def sequential(
@@ -228,7 +231,12 @@ def feed_text(
     from mrcore.engine.scan.text_feed import check_window, feed_bytes, feed_forward, feed_rest, feed_span
 
     try:
-        if source.rows is None and not source.keys.recoding and (whole_text := _small_text(span)) is not None:
+        whole_text = _small_text(span) if source.rows is None and not source.keys.recoding else None
+        if source.skips_binary and _is_uninspected_binary(span, whole_text):
+            report(_SKIPPED_BINARY, 1, shown(span.path))
+            on_open(0, 0)
+            return 0
+        if whole_text is not None:
             on_open(0, len(whole_text))
             return feed_bytes(feed, span.path, whole_text, env.progress, copied=copied)
         with sequential(span, source, env, lambda size: on_open(0, size)) as text:
@@ -236,7 +244,7 @@ def feed_text(
             if source.rows is not None:
                 return _feed_column(feed, text, source.rows, env, crosses=source.keys.cross_lines)
             if not text.file.startswith(VIRTUAL):
-                return feed_span(feed, text, env.progress, copied=copied)
+                return feed_span(feed, text, env.progress, copied=copied, refuses_json=source.refuses_json)
             bytes_fed = feed_forward(feed, text, env.progress, copied=copied)
         # Feeding stopped at a very long token: continue in a mapped file, where it needs no memory.
         if bytes_fed < text.stop:
@@ -249,6 +257,15 @@ def feed_text(
         check_window(span.path, error.packing, feed)
         compressed_span = msgspec.structs.replace(span, packing=error.packing)
     return feed_text(feed, compressed_span, source, env, copied=copied, on_open=on_open)
+
+
+def _is_uninspected_binary(span: Span, whole_text: bytes | None) -> bool:
+    """Whether a span is a whole binary file that the planner has not inspected. It inspects all that may be split."""
+    if span.raw or span.packing not in ("", RECODED) or span.piece is not None:
+        return False
+    if span.start or not 0 < span.stop == span.size or not (span.size < SNIFF_FILE_BYTES_MIN or is_object(span.copy)):
+        return False
+    return is_binary(span.path, sample(span.original, 0, HEAD_BYTES) if whole_text is None else whole_text[:HEAD_BYTES])
 
 
 def _feed_column(feed: KeyFeed, span: Span, source: RowSource, env: TaskEnv, *, crosses: bool) -> int:

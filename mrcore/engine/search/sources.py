@@ -1,8 +1,8 @@
 """Expands grep's operands into the files to search, in order. A missing file does not stop the others.
 
 A directory expands to all regular files below it, in byte order of their paths. Unlike a job's input discovery, the
-search includes hidden files, and reads a file as often as it is named. It skips only the metadata files in mrcore's own
-output directories, and stream epochs that have been merged into others.
+search includes hidden files, and reads a file as often as it is named. It skips only the reports of mrcore's jobs, the
+metadata files in their output directories, and stream epochs that have been merged into others.
 """
 
 from __future__ import annotations
@@ -61,15 +61,15 @@ class Listing(NamedTuple):
         name_rules: pairs of a glob for file names and whether it includes (rather than excludes) them. The last
             matching rule wins. If none matches, a file is searched unless the first rule is an include.
         skipped_folders: globs for the names of directories to skip.
-        links: which symbolic links in a directory are followed: ``none``, links to ``files``, or ``all`` except links
-            to an ancestor directory.
+        links: which symbolic links in a directory are followed: ``none``; all, but ``once`` for each directory, as in
+            a job; or ``all`` except links to an ancestor directory, as in GNU's ``grep -R``.
         label: the name of standard input.
         output: the device and inode of a file that must not be read, because the output goes there.
     """
 
     name_rules: Sequence[tuple[bytes, bool]] = ()
     skipped_folders: Sequence[bytes] = ()
-    links: Literal["none", "files", "all"] = "files"
+    links: Literal["none", "once", "all"] = "once"
     label: bytes = b"(standard input)"
     output: tuple[int, int] | None = None
 
@@ -87,6 +87,10 @@ def find_sources(operands: Sequence[bytes], listing: Listing) -> Iterator[Source
     """Lazily yields the sources of each operand, or of the current directory if there are no operands."""
     if not operands:
         yield from _in_folder(b"", listing)
+    if len(operands) > 1:
+        from mrcore.formats.discovery.report_folders import without_report_folders
+
+        operands = without_report_folders(operands)
     for index, operand in enumerate(operands):
         try:
             if operand == STDIN:
@@ -105,6 +109,10 @@ def _expand_operand(operand: bytes, listing: Listing) -> Iterator[Source]:
     if is_pattern or is_url(operand) or split_host_path(operand) or b"\0" in operand:
         yield from _discover_inputs(operand, listing)
     elif stat.S_ISDIR((status := os.stat(operand)).st_mode):
+        from mrcore.formats.discovery.report_folders import is_report_folder, report_folder_error
+
+        if is_report_folder(operand):
+            raise report_folder_error(operand)
         if listing.wants_folder(_path_suffixes(operand)):
             yield from _in_folder(operand, listing)
     elif listing.wants_file(_path_suffixes(operand)):
@@ -145,6 +153,7 @@ def _discover_inputs(operand: bytes, listing: Listing) -> Iterator[Source]:
     from mrcore.formats.discovery.paths import copied_paths
 
     paths = copied_paths([operand], all_files=True)
+    paths.follows_links = listing.links != "none"
     operand_path = os.fsencode(paths[0])  # a URL without its query
     operand_depth = operand_path.rstrip(b"/").count(b"/")
     for entry in find_inputs(paths, raw=True):
@@ -185,11 +194,15 @@ def _walk(top: bytes, listing: Listing, errors: dict[bytes, MrcoreError]) -> Ite
     A directory that cannot be listed is yielded too, and its error is added to ``errors``.
     """
     from mrcore.formats.discovery.inputs import OUTPUT_EXTRAS, OUTPUT_SIGNS
+    from mrcore.formats.discovery.links import FolderQueue
+    from mrcore.formats.discovery.report_folders import REPORT_MARKER, is_private_report
 
-    # Directories to visit, each with the inodes of its ancestors, to detect cycles.
-    folders: list[tuple[bytes, tuple[tuple[int, int], ...]]] = [(top, ())]
-    while folders:
-        folder, ancestors = folders.pop()
+    folders = FolderQueue([top])
+    ancestors_of: dict[bytes, tuple[tuple[int, int], ...]] = {top: ()}  # their inodes, to detect cycles
+    for folder in folders:
+        ancestors = ancestors_of.pop(folder, ())
+        if is_private_report(folder):
+            continue
         try:
             if listing.links == "all":
                 status = os.stat(folder or b".")
@@ -202,19 +215,26 @@ def _walk(top: bytes, listing: Listing, errors: dict[bytes, MrcoreError]) -> Ite
             errors[folder] = read_error(folder or b".", error)
             yield folder
             continue
+        if folder != top and any(child.name == REPORT_MARKER for child in children):
+            continue
         prefix = folder.rstrip(b"/") + b"/" if folder else b""
         is_output = any(child.name in OUTPUT_SIGNS for child in children)
         for child in children:
             if is_output and child.name in OUTPUT_EXTRAS:
                 continue
             try:
-                is_folder = child.is_dir(follow_symlinks=listing.links == "all")
+                is_folder = child.is_dir(follow_symlinks=listing.links != "none")
                 is_file = child.is_file(follow_symlinks=listing.links != "none")
             except OSError:  # such as a symlink loop, which the later stat of the file reports
                 is_folder = False
                 is_file = True
             if is_folder and listing.wants_folder([child.name]):
-                folders.append((prefix + child.name, ancestors))
+                ancestors_of[prefix + child.name] = ancestors
+                if listing.links == "all" and child.is_symlink():
+                    from mrcore.storage.inputs.confinement import check_target
+
+                    check_target(prefix + child.name)
+                folders.add(prefix + child.name, is_link=listing.links == "once" and child.is_symlink())
             elif is_file and (not listing.name_rules or listing.wants_file([child.name])):
                 yield prefix + child.name
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import re
 
-from mrcore.errors import InputError
+from mrcore.errors import InputError, UsageError
 from mrcore.formats.codecs.compressed import RAW_BYTES_OPTION, has_compressed_suffix, lacks_expected_magic, packing_of
 from mrcore.formats.discovery.skipping import is_auxiliary_name, summarize_paths
 from mrcore.formats.registry import COLUMNAR, SUFFIXES
@@ -53,6 +53,24 @@ _SIGNATURE_FIRST_BYTES = {
 """The first byte of each signature. Checking it avoids compiling the pattern for most input."""
 # UTF-16 without a byte order mark. It is checked only for text, because CSV readers have an option for it.
 _UTF16_WITHOUT_BOM = rb"((?:[\t\n\r -~]\0){12})|(?:\0[\t\n\r -~]){12}"
+# Binary formats that only text readers need to know, to skip them in a directory. No text begins like any of them.
+_OTHER_BINARY = rb"""(?sx)
+      \x7fELF | MZ[\x90\x50\x78]\0 | [\xce\xcf]\xfa\xed\xfe | \xca\xfe\xba\xbe | \0asm  # programs
+    | .[\x0c-\x0f]\r\n[\0-\x03]\0\0\0 | \x03\xf3\r\n | !<arch>\n  # Python bytecode, static libraries
+    | II\*\0 | MM\0\* | BM....\0\0\0\0 | \0\0\x01\0[\x01-\x20]\0 | 8BPS\0  # images
+    | RIFF....(?:WEBP|WAVE|AVI\ ) | OggS\0 | fLaC[\0\x80] | ID3[\x02-\x04]\0 | \0\0\0.ftyp | \x1aE\xdf\xa3  # media
+    | wOF[F2](?:\0\x01|OTTO) | OTTO\0 | \0\x01\0\0\0.{7}[A-Z]  # fonts
+    | \x93NUMPY | \x89HDF\r\n | GGUF[\x01-\x03]\0  # arrays and models
+    | PACK\0\0\0[\x02\x03] | \xde\x12\x04\x95 | b0(?:VIM|nano)\ [0-9]  # Git's packs, gettext's catalogs, swap files
+"""
+# Files of the other formats always have a NUL among their first bytes.
+_STARTS_WITHOUT_NUL = (b"%PDF-", b"\x89PNG", b"\xff\xd8\xff", b"\x7fELF", b"PAR1", b"Obj\x01", b"SEQ", b"b0VIM")
+_SWAP_FILES = rb"(?s).*\.swp|\..*\.(?:sw[a-o]|kate-swp)|#.*#"  # of Vim, nano, Kate and Emacs
+_NOT_BINARY = ("", "HTML", "XML", "Git LFS", "UTF-16LE", "UTF-16BE", "unknown")
+BINARY = "binary"
+"""The content type of a binary file that is read as bytes if it is named, such as an image or a program."""
+SKIPPED_BINARY = "skipped as not text"
+NAME_THE_FIELD = "name the field that holds the text with --field"
 _ZIPS = (b".xlsx", b".xlsm", b".docx", b".pptx", b".ods", b".odt", b".epub", b".jar", b".whl", b".egg", b".npz")
 _BINARY = (
     *[suffix for entry in COLUMNAR.values() for suffix in entry.suffixes],
@@ -79,6 +97,7 @@ _DESCRIPTIONS = {  # for each content type: its description, and a remedy
     "Office": ("an Excel workbook or another Office document", "save it as CSV or as text"),
     "zip": ("a zip archive", "extract it with unzip"),
     "unknown": ("binary data without the magic bytes of the compression in its name", "copy the file again"),
+    BINARY: ("a binary file", "select the text files with a pattern, such as 'data/*.txt'"),
     "image": ("an image", "select the data files with a pattern, such as 'data/*.csv'"),
     "UTF-16LE": ("UTF-16 without a byte order mark", "pipe it through iconv -f utf-16le -t utf-8"),
     "UTF-16BE": ("UTF-16 without a byte order mark", "pipe it through iconv -f utf-16be -t utf-8"),
@@ -99,8 +118,8 @@ def content_of(path: bytes, head: bytes, *, is_text: bool = False) -> str:
     """Returns the content type that a file's first bytes reveal, such as ``PDF``, or an empty string for plain data.
 
     Args:
-        is_text: the file is read as text. Images then count as plain data. So do HTML and XML, unless the name suggests
-            a tabular or compressed file.
+        is_text: the file is read as text. Images then count as plain data; see :func:`is_binary`. So do HTML and XML,
+            unless the name suggests a tabular or compressed file.
     """
     if is_text and 0 in head[:2] and (utf16_match := re.match(_UTF16_WITHOUT_BOM, head)):
         return "UTF-16LE" if utf16_match[1] else "UTF-16BE"
@@ -114,6 +133,35 @@ def content_of(path: bytes, head: bytes, *, is_text: bool = False) -> str:
     if is_text and (content == "image" or (content in ("HTML", "XML") and not _has_data_name(path))):
         return ""
     return content
+
+
+def is_binary(path: bytes, head: bytes) -> bool:
+    """Whether a file's first bytes are the signature of a known binary format. NUL bytes alone are none."""
+    # Tasks ask this of every small file, so most text must be recognized without a pattern.
+    if 0 not in head and not head.startswith(_STARTS_WITHOUT_NUL):
+        return False
+    if has_compressed_suffix(path):  # Hadoop's codecs begin with a length, which may look like anything
+        return False
+    return is_binary_content(content_of(path, head)) or re.match(_OTHER_BINARY, head) is not None
+
+
+def is_binary_content(content: str) -> bool:
+    """Whether a content type has a binary signature."""
+    return content not in _NOT_BINARY
+
+
+def is_json_object(line: bytes, *, is_whole: bool) -> bool:
+    """Whether a line is a JSON object or, if its end is missing, begins like one."""
+    line = line.removeprefix(b"\xef\xbb\xbf").strip()
+    if not line.startswith(b"{") or re.match(rb'\{\s*"(?:[^"\\]|\\.)*"\s*:', line) is None:
+        return False
+    return not is_whole or line.endswith(b"}")
+
+
+def swap_files_among(paths: Iterable[bytes]) -> list[bytes]:
+    """Returns the paths of editors' swap files."""
+    candidates = [path for path in paths if path.endswith((b"#", b"-swp")) or path.startswith(b".sw", len(path) - 4)]
+    return [path for path in candidates if re.fullmatch(_SWAP_FILES, os.path.basename(path))]
 
 
 def has_binary_name(path: bytes) -> bool:
@@ -141,6 +189,14 @@ def not_text_error(path: bytes, content: str) -> InputError:
     )
 
 
+def json_as_text_error(path: bytes, remedy: str) -> UsageError:
+    """Returns the error for JSON that a counting command cannot take the text from by itself."""
+    return UsageError(
+        f"the input has JSON, whose keys and punctuation are not words: {show_input(path)}: {remedy}, or count the raw "
+        "text with --format text"
+    )
+
+
 def not_rows_error(path: bytes, content: str) -> InputError:
     """Returns the error for a file that is read as rows but has the wrong content type."""
     description, remedy = _DESCRIPTIONS[content]
@@ -158,29 +214,30 @@ def check_content(path: bytes, content: str, reader: Reader, *, is_named: bool) 
     """
     if reader == "table" and content not in ("", *READABLE):
         raise not_rows_error(path, content)
-    if reader == "text" and content and (is_named or has_compressed_suffix(path)):
+    if reader == "text" and content not in ("", BINARY) and (is_named or has_compressed_suffix(path)):
         raise not_text_error(path, content)
 
 
-def check_mostly_text(inputs: Sequence[Input], paths: Paths) -> None:
-    """Raises ``InputError`` if text input is mostly tables, or all binary. Otherwise notes any binary files in it."""
-    binary = [source for source in inputs if source.content]
-    if not binary:
-        return
+def check_mostly_text(inputs: Sequence[Input], paths: Paths, *, skips_binary: bool) -> None:
+    """Raises ``InputError`` if text input is mostly tables, or if none of the files that are read is text.
+
+    Otherwise notes the files that are neither text nor skipped.
+    """
     text_files = [
         source for source in inputs if not source.content and not is_auxiliary_name(os.path.basename(source.path))
     ]
-    tables = [source for source in binary if source.content in TABLES]
-    if len(tables) > len(text_files) or len(binary) == len(inputs):
-        first = (tables or binary)[0]
+    tables = [source for source in inputs if source.content in TABLES]
+    others = [
+        source for source in inputs if source.content and not (skips_binary and is_binary_content(source.content))
+    ]
+    if len(tables) > len(text_files) or len(others) == len(inputs):
+        first = (tables or others)[0]
         raise not_text_error(first.path, first.content)
-    field_hint = (
-        "; --field names a column of Parquet or Arrow" if any(source.content in READABLE for source in tables) else ""
-    )
-    paths.note_once(
-        f"some files are not text, and are read as bytes: {summarize_paths([source.path for source in binary])}: a "
-        f"pattern such as 'src/**/*.py' excludes such files{field_hint}"
-    )
+    if others:
+        paths.note_once(
+            f"some files are not text, and are read as bytes: {summarize_paths([source.path for source in others])}: a "
+            "pattern such as 'src/**/*.py' excludes such files"
+        )
 
 
 def check_rows_are_text(inputs: Iterable[Input]) -> None:

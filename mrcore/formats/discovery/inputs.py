@@ -7,11 +7,12 @@
 These rules are part of the contract:
 
 - Arguments keep their order. The files of a directory or a glob are sorted by the bytes of their paths.
-- Directories are read recursively. A symlink to a directory is followed only if an argument names it, not if it is
-  found in a directory or by a wildcard. Symlinks to files are followed.
+- Directories are read recursively. Symlinks are followed, and each directory is visited once
+  (:mod:`mrcore.formats.discovery.links`).
 - A file that is reachable by several paths is read once, at its first position. Hard links are separate files.
 - The metadata that another mrcore job wrote next to its part files (``_SUCCESS``, ``_manifest.json``, ``_identity``,
-  ``_skipped.jsonl``, ``_work``) is not input.
+  ``_skipped.jsonl``, ``_work``) is not input, and neither is a directory of reports
+  (:mod:`mrcore.formats.discovery.report_folders`).
 - Each epoch of a stream's output is read once (:mod:`mrcore.formats.discovery.epoch_folders`).
 
 Which other files are skipped or rejected depends on the kind of reader, which the paths carry as an attribute
@@ -30,9 +31,23 @@ from mrcore.base.urls import is_url
 from mrcore.errors import InputError, MrcoreError, StoreUnavailableError, shown, unreadable, with_code_of
 from mrcore.formats.codecs.compressed import HEAD_BYTES, UNICODE, compression_of, has_compressed_suffix, packing_of
 from mrcore.formats.codecs.compressed import RECODED as RECODED
-from mrcore.formats.discovery.content import TABLES, check_content, check_mostly_text, content_of, has_binary_name
+from mrcore.formats.discovery.content import (
+    BINARY,
+    SKIPPED_BINARY,
+    TABLES,
+    check_content,
+    check_mostly_text,
+    content_of,
+    has_binary_name,
+    is_binary,
+    is_binary_content,
+    not_text_error,
+    swap_files_among,
+)
 from mrcore.formats.discovery.message_ranges import MessageRange
 from mrcore.formats.discovery.paths import Operands, messages_of, options_of, remember_flag_like_names
+from mrcore.formats.discovery.report_folders import REPORT_MARKER as REPORT_MARKER
+from mrcore.formats.discovery.report_folders import is_private_report, is_report_folder, report_folder_error
 from mrcore.formats.discovery.skipping import INCLUDE, Skipping, check_unversioned, summarize_paths
 from mrcore.storage.epochs.replaced import CURRENT, REPLACED, with_replaced_fallback
 from mrcore.storage.filesystem.files import NEW, read_error, reading
@@ -64,6 +79,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
+    from mrcore.formats.discovery.links import FolderQueue
     from mrcore.formats.discovery.object_listing import ObjectListing
     from mrcore.formats.discovery.paths import Paths
 
@@ -90,7 +106,6 @@ OUTPUT_WORK = b"_work"
 OUTPUT_SKIPPED = b"_skipped.jsonl"
 OUTPUT_RECEIPT = b"_receipt.json"
 OUTPUT_VERSION = 7  # the version in the manifest of an output folder: docs/reference/formats/output.md
-REPORT_MARKER = b"_mrcore_report"  # marks a directory as the report of a job, which is never input
 # Entries in the output of a stream, which may still be running.
 OUTPUT_STREAM = b"_stream"
 OUTPUT_STAGED = b"_staged"
@@ -129,6 +144,7 @@ class Input(NamedTuple):
     copy: Path = b""  # for an object, a path by which any process can open the version that was listed
     is_guess: bool = False  # an object that was not read, so `packing` is guessed from its name
     messages: MessageRange | None = None  # set for a partition of messages, whose `size` is an estimate
+    first_byte: Path = b""  # the first byte other than white space, if the file is plain and was inspected
 
     @property
     def bytes(self) -> int:
@@ -190,6 +206,8 @@ def find_inputs(paths: Iterable[bytes | str], *, raw: bool = False, look: bool =
     if isinstance(paths, Operands):
         return _find_operands(paths, raw=raw)
     options = options_of(paths)
+    if options.found and (found := options.found.pop()).paths is paths and found.raw == raw and not look:
+        return list(found.inputs)
     encoded_paths = [os.fsencode(path) for path in paths]
     collector = _InputCollector(options, raw, look or options.reader == "table", _listing_of(options, encoded_paths))
     with collector.prefetch_heads(encoded_paths):
@@ -210,8 +228,8 @@ def _add_each(collector: _InputCollector, paths: Iterable[bytes]) -> None:
         elif (remote := split_host_path(path)) is not None:
             collector.add_remote(*remote)
         elif os.path.isdir(path):
-            collector.add_all(_without_replaced(functools.partial(walk_folder, path, collector.skipping)))
-        elif os.path.lexists(path) or not any(byte in path for byte in b"*?["):
+            collector.add_folder(path)
+        elif not any(byte in path for byte in b"*?[") or os.path.lexists(path):
             reject_relative_host_path(path)
             try:
                 collector.add(path)
@@ -223,12 +241,8 @@ def _add_each(collector: _InputCollector, paths: Iterable[bytes]) -> None:
             skipped_before = collector.skipping.count
             matches = _without_replaced(functools.partial(expand_pattern, path, collector.skipping))
             if not matches:
-                skipped_hint = (
-                    f" except those skipped as not data: add {INCLUDE}"
-                    if collector.skipping.count > skipped_before
-                    else ""
-                )
-                raise InputError(f"no input: {shown(path)}: no file matches{skipped_hint}")
+                hint = collector.skipping.no_match_hint(skipped_before)
+                raise InputError(f"no input: {shown(path)}: no file matches{hint}")
             collector.add_all(matches)
 
 
@@ -250,6 +264,7 @@ def _find_operands(paths: Operands, *, raw: bool) -> list[Input]:
     Local patterns and directories are not expanded. Standard input is read only the first time.
     """
     inputs = list[Input]()
+    reports = list[bytes]()
     has_read_stdin = False
     encoded_paths = [os.fsencode(path) for path in paths]
     listing = _listing_of(paths, encoded_paths)
@@ -270,6 +285,9 @@ def _find_operands(paths: Operands, *, raw: bool) -> list[Input]:
         else:
             collector.add(path)
         inputs += collector.inputs
+        reports += collector.named_reports
+    if reports and not inputs:
+        raise report_folder_error(reports[0])
     if raw:
         return inputs
     with expect_samples([(source.path, 0, HEAD_BYTES) for source in inputs]):
@@ -369,6 +387,11 @@ class _InputCollector:
     def __init__(self, paths: Paths, raw: bool, looks_at_all: bool, listing: ObjectListing | None) -> None:
         self.inputs: list[Input] = []
         self.skipping = Skipping(paths)
+        self.named_reports: list[bytes] = []  # the report directories that the user named, which are left out
+        self._skips_binary = skips_binary(paths, raw=raw)
+        self._swap_files: list[bytes] = []  # these and the binary files were skipped
+        self._binary: list[Input] = []
+        self._links: set[bytes] = set()  # the inputs that are symlinks
         self._paths = paths
         self._raw = raw
         self._sniffs_all = looks_at_all
@@ -400,7 +423,9 @@ class _InputCollector:
             entry.url.encode(): entry
             for entry in ([named_object] if named_object else listing.listed(url_text, self.skipping))
         }
-        live_urls = [*by_url] if named_object else _without_replaced(by_url.keys)
+        if named_object is None and listing.is_report(url_text):
+            self.named_reports.append(url)
+        live_urls = [*by_url] if named_object else self._without_swap_files(_without_replaced(by_url.keys))
         if self._paths.partition_filter is not None:
             matching_folders = self._paths.partition_filter({path.rpartition(b"/")[0] for path in live_urls})
             # Keep at least one object, because even an empty result needs a schema.
@@ -416,14 +441,15 @@ class _InputCollector:
             non_empty = [source for source in inputs if source.size]
             inputs = with_content(inputs, [*non_empty[:SNIFFED_FILES], *spread(non_empty, SNIFFED_FILES)], self._sniff)
         self._urls.update([source.path for source in inputs])
+        start = len(self.inputs)
         self.inputs += inputs
         if self._paths.reader == "table" and not self._paths.all_files:
             tables = [source.path.decode() for source in sampled(inputs) if self._is_table_file(source)]
-            listing.check_unversioned(tables, self._paths, are_named=named_object is not None)
+            listing.check_unversioned(tables, self._paths)
         if named_object is None:
-            self._check_listed(inputs)
+            self._check_listed(start)
         else:
-            listing.check_named(url_text, self.skipping)
+            listing.add_named(url_text, self.skipping)
             self._named += inputs
 
     def _is_table_file(self, source: Input) -> bool:
@@ -433,37 +459,60 @@ class _InputCollector:
         """
         return source.path.endswith(b".parquet") if self._raw else source.content in TABLES
 
-    def add_all(self, paths: Iterable[bytes]) -> None:
+    def add_folder(self, folder: bytes) -> None:
+        """Adds the files of a local directory that the user has named."""
+        if is_report_folder(folder):
+            self.named_reports.append(folder)
+        else:
+            self.add_all(_without_replaced(functools.partial(walk_folder, folder, self.skipping)))
+
+    def add_all(self, paths: list[bytes]) -> None:
         """Adds the files of a directory or a pattern, sorted by the bytes of their paths."""
         start = len(self.inputs)
         has_seen_table = False
         is_text = self._paths.reader == "text"
-        for number, path in enumerate(sorted(paths)):
+        follows_binary = False  # inspecting the next file too shows whether the directory has any text
+        for number, path in enumerate(sorted(self._without_swap_files(paths))):
             remember_flag_like_names(path)
-            if source := self._add(
-                path, look=has_seen_table or (is_text and (number < SNIFFED_FILES or has_binary_name(path)))
-            ):
+            look = has_seen_table or (is_text and (number < SNIFFED_FILES or follows_binary or has_binary_name(path)))
+            if source := self._add(path, look=look, is_listed=True):
                 has_seen_table |= source.content in TABLES  # Hive's and Hadoop's file names do not show the format
+                follows_binary = bool(source.content)
         if not (self._paths.all_files or self._paths.is_followed):
             from mrcore.formats.discovery.unfinished_output import check_committed
 
             check_committed([source.path for source in self.inputs[start:]])
-        self._check_listed(self.inputs[start:])
+        self._check_listed(start)
+
+    def _without_swap_files(self, paths: list[bytes]) -> list[bytes]:
+        """Returns listed paths without editors' swap files, if the reader skips them."""
+        if not self._skips_binary or not (swap_files := set(swap_files_among(paths))):
+            return paths
+        self._swap_files += swap_files
+        return [path for path in paths if path not in swap_files]
 
     def add(self, path: bytes) -> None:
         """Adds a file or a stream that the user has named."""
         if source := self._add(path, look=self._paths.reader == "text"):
-            self.skipping.check_named(path)
+            self.skipping.add_named(path)
             self._named.append(source)
 
-    def _add(self, path: bytes, *, look: bool) -> Input | None:
+    def _add(self, path: bytes, *, look: bool, is_listed: bool = False) -> Input | None:
         """Adds a file or a stream and returns it, or None for a duplicate. ``look`` forces content detection.
 
         Raises:
-            InputError: it cannot be read.
+            InputError: it cannot be read, or is a listed link that leads outside the directories that the service
+                allows.
         """
         try:
-            status = with_replaced_fallback(path, os.stat)
+            status = with_replaced_fallback(path, os.lstat)
+            if stat.S_ISLNK(status.st_mode):
+                if is_listed:
+                    from mrcore.storage.inputs.confinement import check_target
+
+                    check_target(path)
+                self._links.add(path)
+                status = os.stat(path)
             if not self._is_new(path, status):
                 return None
             cached = self._sniff_cache.get(path) if self._sniff_cache else None
@@ -495,6 +544,8 @@ class _InputCollector:
                 head = read_at(fd, HEAD_BYTES, 0)
         reader = self._paths.reader
         content = "" if reader == "copy" else content_of(path, head, is_text=reader == "text")
+        if self._skips_binary and not content and is_binary(path, head):
+            content = BINARY
         if reader == "table" and content not in ("", *TABLES):
             from mrcore.formats.discovery.pair_parts import are_pair_parts
 
@@ -503,7 +554,9 @@ class _InputCollector:
         is_declared_utf16 = content.startswith("UTF-16") and self._paths.decoding.startswith("utf-16")
         if content and not is_declared_utf16:
             return source._replace(content=content, raw=reader == "text")
-        source = Input(path, size, raw, state, packing_of(path, head))
+        packing = packing_of(path, head)
+        first_byte = b"" if packing or reader != "text" else head.lstrip(b"\xef\xbb\xbf \t\r\n")[:1]
+        source = Input(path, size, raw, state, packing, first_byte=first_byte)
         if self._paths.is_followed and source.state is not None and _is_padded(source, head):
             state = source.state._replace(mtime_ns=GROWS)  # with this marker, readers skip the NUL padding
             return source._replace(state=state, packing=source.packing or RECODED, is_growing=True)
@@ -522,9 +575,11 @@ class _InputCollector:
         markers_in = functools.partial(_remote_markers, host) if may_have_markers else lambda folder: ()
         with self.skipping.using_listers(os.listdir, markers_in):
             skipped = {path for path in paths if self.skipping.skips_match(path, argument.split(b"/"), is_folder=False)}
+        listed = self.skipping.select([path for path in paths if path not in skipped and path != argument])
+        selected = {argument, *self._without_swap_files(listed)}
         for path, (file, inode, packing) in listing:
             device = -1 - zlib.crc32(host.encode())  # negative, so it cannot collide with a local device
-            if (device, inode) in self._seen or path in skipped:
+            if (device, inode) in self._seen or path in skipped or path not in selected:
                 continue
             self._seen[device, inode] = path
             source = Input(path, file.size, self._raw, FileState(device, inode, file.size, file.mtime_ns), packing)
@@ -536,22 +591,44 @@ class _InputCollector:
                 source = self._sniff(source) if needs_sniffing else source
             self.inputs.append(source)
             self._named += [source] if path == argument else []
-        self._check_listed(self.inputs[start:])
+        self._check_listed(start, named=argument)
 
-    def _check_listed(self, inputs: Sequence[Input]) -> None:
-        """Checks that the files from a directory or a pattern suit the reader, and are not in a versioned table."""
+    def _check_listed(self, start: int, named: bytes = b"") -> None:
+        """Checks the inputs from index ``start`` on, which a directory or a pattern gave, and drops binary files.
+
+        They must suit the reader, and not be in a versioned table. The file ``named`` was named, and is left alone.
+        """
+        inputs = [source for source in self.inputs[start:] if source.path != named] if named else self.inputs[start:]
         reader = self._paths.reader
-        if reader == "table" and not self._paths.all_files:
-            check_unversioned(_local_table_paths(inputs), self._paths, are_named=False)
-        for source in inputs:
-            if source.content:
-                check_content(source.path, source.content, reader, is_named=False)
-        if reader == "text":
-            check_mostly_text(inputs, self._paths)
+        self._check_unversioned(inputs)
+        with_content = [source for source in inputs if source.content]
+        for source in with_content:
+            check_content(source.path, source.content, reader, is_named=False)
+        if reader == "text" and with_content:
+            check_mostly_text(inputs, self._paths, skips_binary=self._skips_binary)
+        if self._skips_binary and with_content:
+            binary = [source for source in with_content if is_binary_content(source.content)]
+            self._binary += binary
+            for source in binary:  # another argument may still name the file
+                self._urls.discard(source.path)
+                self._seen.pop(source.state[:2] if source.state else (0, 0), None)
+            binary_paths = {source.path for source in binary}
+            self.inputs[start:] = [source for source in self.inputs[start:] if source.path not in binary_paths]
+
+    def _check_unversioned(self, inputs: Iterable[Input]) -> None:
+        """Refuses local files that a table reader would take from a versioned table, directly or through a link."""
+        if self._paths.reader == "table" and not self._paths.all_files:
+            paths = [source.path for source in inputs if source.content in TABLES and not is_remote(source.path)]
+            check_unversioned([*paths, *[os.path.realpath(path) for path in paths if path in self._links]])
 
     def checked(self) -> list[Input]:
         """Checks the explicitly named files, prints notes on skipped and misnamed files, and returns all inputs."""
         paths = self._paths
+        if self.named_reports and not self.inputs:
+            raise report_folder_error(self.named_reports[0])
+        self._check_unversioned(self._named)
+        self.skipping.check_named()
+        self.skipping.check_unread(source.path for source in self.inputs)
         for source in self._named:
             check_content(source.path, source.content, paths.reader, is_named=True)
         work = next((path for path in self.skipping.skipped if path.endswith(b"/" + OUTPUT_WORK)), None)
@@ -560,6 +637,11 @@ class _InputCollector:
 
             raise unfinished_output_error(os.path.dirname(work))
         self.skipping.report_skipped()
+        if self._binary and not self.inputs:
+            raise not_text_error(self._binary[0].path, self._binary[0].content)
+        not_text = {*self._swap_files, *[source.path for source in self._binary]}
+        if not_text and (not_text := not_text - {source.path for source in self._named}):
+            paths.note_once(f"{SKIPPED_BINARY}: {summarize_paths(not_text)}: to read everything, add {INCLUDE}")
         if self.skipping.extras:
             from mrcore.formats.discovery.report_files import reports_note
 
@@ -567,8 +649,10 @@ class _InputCollector:
                 paths.note_once(text)
         if paths.reader == "copy":
             return self.inputs
-        if paths.reader == "table" and not paths.all_files:
-            check_unversioned(_local_table_paths(self._named), paths, are_named=True)
+        if named_binary := {source.path for source in self._named if source.content == BINARY}:  # read as plain bytes
+            self.inputs = [
+                source._replace(content="") if source.path in named_binary else source for source in self.inputs
+            ]
         plain = [
             source.path
             for source in self.inputs
@@ -642,18 +726,23 @@ def without_extras(paths: list[bytes]) -> list[bytes]:
     return [path for path in paths if path not in extras]
 
 
-def _local_table_paths(inputs: Iterable[Input]) -> list[bytes]:
-    """Returns the paths of the local inputs that have a binary table format, such as Parquet."""
-    return [source.path for source in inputs if source.content in TABLES and not is_remote(source.path)]
+def skips_binary(paths: Paths, *, raw: bool) -> bool:
+    """Whether the swap files and binary files of directories and patterns are skipped.
+
+    Planning drops those that it inspects, and tasks skip the other small files, whose first bytes they see anyway.
+    """
+    return paths.reader == "text" and not (raw or paths.all_files or paths.is_followed)
 
 
-def expand_pattern(pattern: bytes, skipping: Skipping) -> set[bytes]:
+def expand_pattern(pattern: bytes, skipping: Skipping) -> list[bytes]:
     """Returns the files that match a glob, and the files inside the directories that match it."""
+    from mrcore.formats.discovery.links import FolderQueue
     from mrcore.formats.discovery.patterns import find_matches
 
     files: set[bytes] = set()
+    folders = FolderQueue()
     pattern_parts = pattern.split(b"/")
-    for match in find_matches(pattern):
+    for match in find_matches(pattern, skipping):
         if _is_extra(match, pattern_parts):
             skipping.extras.add(match)
             continue
@@ -662,9 +751,11 @@ def expand_pattern(pattern: bytes, skipping: Skipping) -> set[bytes]:
             continue
         if not is_folder:
             files.add(match)
-        elif not os.path.islink(match):
-            files.update(walk_folder(match.rstrip(b"/") or b"/", skipping))
-    return files
+        elif not (is_link := os.path.islink(match)) or skipping.follows_links:
+            skipping.links += [match] if is_link else []
+            folders.add(match.rstrip(b"/") or b"/", is_link=is_link)
+    files.update(_walk(folders, skipping))
+    return skipping.select(files)
 
 
 def _is_folder(path: bytes) -> bool:
@@ -722,28 +813,41 @@ def _without_replaced(list_files: Callable[[], Iterable[bytes]]) -> list[bytes]:
     return without_replaced(list_files)
 
 
-def walk_folder(folder: bytes, skipping: Skipping) -> Iterator[bytes]:
-    """Yields the data files in a directory and its subdirectories, in no particular order."""
-    folders = [folder]  # no recursion, because paths can be 2,000 directories deep
-    while folders:
-        folder = folders.pop()
+def walk_folder(folder: bytes, skipping: Skipping) -> list[bytes]:
+    """Returns the data files in a directory and its subdirectories, in no particular order."""
+    from mrcore.formats.discovery.links import FolderQueue
+
+    return skipping.select(_walk(FolderQueue([folder]), skipping))
+
+
+def _walk(folders: FolderQueue, skipping: Skipping) -> Iterator[bytes]:
+    """Yields the files in these directories and their subdirectories that ``skipping`` lets pass."""
+    for folder in folders:
+        if is_private_report(folder):
+            continue
         with reading(folder), with_replaced_fallback(folder, os.scandir) as entries:
-            children = list(entries)
+            children = {entry.name: entry for entry in entries}
+        if REPORT_MARKER in children:
+            skipping.reports.append(folder)
+            continue
         prefix = os.path.join(folder, b"")
-        skipping.enter(prefix, [child.name for child in children])
-        is_mrcore_output = any(child.name in OUTPUT_SIGNS for child in children)
-        for child in children:
-            if is_mrcore_output and child.name in OUTPUT_EXTRAS:
+        skipping.enter(prefix, children)
+        is_mrcore_output = any(sign in children for sign in OUTPUT_SIGNS)
+        for name, child in children.items():
+            if is_mrcore_output and name in OUTPUT_EXTRAS:
                 continue
             try:
-                is_directory = child.is_dir(follow_symlinks=False)
                 is_file = child.is_file()
+                is_directory = not is_file and child.is_dir(follow_symlinks=skipping.follows_links)
             except OSError as error:
                 raise read_error(child.path, error) from error
-            path = prefix + child.name
-            if not (is_directory or is_file) or skipping.skips(path, is_folder=is_directory):
-                continue
-            if is_directory:
-                folders.append(path)
-            else:
-                yield path
+            path = prefix + name
+            if is_file:
+                if not skipping.skips(path, is_folder=False):
+                    yield path
+            elif is_directory:
+                if not skipping.skips(path, is_folder=True):
+                    skipping.links += [path] if child.is_symlink() else []
+                    folders.add(path, is_link=child.is_symlink())
+            elif child.is_symlink() and not os.path.exists(path):
+                skipping.add_dangling(path)

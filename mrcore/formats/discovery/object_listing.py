@@ -14,7 +14,8 @@ import re
 
 from mrcore.base.urls import StoredObject, split_url
 from mrcore.errors import InputError, StoreUnavailableError, shown, suppress_unless_outage, unreadable
-from mrcore.formats.discovery.skipping import INCLUDE, TABLE_LOGS, format_by_log, report_versioned_table
+from mrcore.formats.discovery.report_folders import REPORT_MARKER
+from mrcore.formats.discovery.skipping import TABLE_LOGS, format_by_log, versioned_table_error
 from mrcore.formats.discovery.unfinished_output import unfinished_output_error
 from mrcore.storage.inputs.remote_files import remember_object
 from mrcore.storage.stores import access
@@ -100,6 +101,8 @@ class ObjectListing:
             is_folder = bool(self._levels.get(folder))
             if can_list and is_pattern and not is_folder:
                 matches = dict.fromkeys(self._matches(url, skipping))
+        selected = set(skipping.select([entry.url.encode() for entry in matches]))
+        matches = {entry: None for entry in matches if entry.url.encode() in selected}
         _check_keys(matches)
         if can_list:
             self._check_finished(matches)
@@ -113,8 +116,11 @@ class ObjectListing:
             raise unreadable(f"cannot read: {shown(url)}: not found: {remedy}")
         if not is_pattern:
             raise unreadable(f"cannot read: {shown(url)}: no such object or prefix: check the URL")
-        skipped_hint = f" except those skipped as not data: add {INCLUDE}" if skipping.count > skipped_before else ""
-        raise InputError(f"no input: {shown(url)}: no object matches{skipped_hint}")
+        raise InputError(f"no input: {shown(url)}: no object matches{skipping.no_match_hint(skipped_before)}")
+
+    def is_report(self, url: str) -> bool:
+        """Whether a directory that has been listed holds the reports of a job."""
+        return REPORT_MARKER.decode() in self._levels.get(url.removesuffix("/") + "/", ())
 
     def _check_finished(self, objects: Iterable[StoredObject]) -> None:
         """Raises ``InputError`` for objects in partitions of an unfinished output, even if its root was not listed."""
@@ -128,15 +134,12 @@ class ObjectListing:
             if has_lease and access.head(f"{folder}_SUCCESS") is None:
                 raise unfinished_output_error(folder)
 
-    def check_named(self, url: str, skipping: Skipping) -> None:
-        """Queues a note if an explicitly named object is one that Databricks marks as uncommitted or removed.
-
-        See :meth:`mrcore.formats.discovery.skipping.Skipping.check_named`.
-        """
+    def add_named(self, url: str, skipping: Skipping) -> None:
+        """Is :meth:`mrcore.formats.discovery.skipping.Skipping.add_named` for an object."""
         with skipping.using_listers(self._names, self._markers):
-            skipping.check_named(url.encode())
+            skipping.add_named(url.encode())
 
-    def check_unversioned(self, urls: Iterable[str], paths: Paths, *, are_named: bool) -> None:
+    def check_unversioned(self, urls: Iterable[str], paths: Paths) -> None:
         """Checks, in one round of requests, whether a parent directory of the objects has a versioned table's log.
 
         This is :func:`mrcore.formats.discovery.skipping.check_unversioned` for object stores.
@@ -155,8 +158,7 @@ class ObjectListing:
         paths.logs.update(zip(uncached, in_parallel(_first_names, uncached), strict=True))
         for log in logs:
             if paths.logs[log] and (kind := format_by_log(log.encode(), lambda _, log=log: paths.logs[log])):  # type: ignore[misc]
-                report_versioned_table(kind, log.rpartition("/")[0].encode(), paths, are_named=are_named)
-                return
+                raise versioned_table_error(kind, log.rpartition("/")[0].encode())
 
     # ---- patterns -------------------------------------------------------------------------------
 
@@ -180,6 +182,8 @@ class ObjectListing:
             if len(folders) == 1:
                 self._load_stem(folders[0], stem)
             self._load(folders, deep=False, stem=stem)
+            skipping.reports += [folder[:-1].encode() for folder in folders if self.is_report(folder)]
+            folders = [folder for folder in folders if not self.is_report(folder)]
             matches = list(self._entries(folders, parts[-1], "/" if pattern.endswith("/") else ""))
             skipping.extras.update([url.encode() for url in self._hidden_extras(folders, parts[-1])])
         else:
@@ -223,7 +227,11 @@ class ObjectListing:
         """Yields the objects in an already listed directory tree, except those that ``skipping`` excludes."""
         pending = [folder]
         while pending:
-            for _, entry in self._data_in(pending.pop()):
+            folder = pending.pop()
+            if self.is_report(folder):
+                skipping.reports.append(folder[:-1].encode())
+                continue
+            for _, entry in self._data_in(folder):
                 if skipping.skips(entry.url.removesuffix("/").encode(), is_folder=entry.is_folder):
                     continue
                 if entry.is_folder:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable
     from typing import Self
 
-    from mrcore.formats.discovery.inputs import Input
+    from mrcore.formats.discovery.inputs import Found, Input
     from mrcore.formats.discovery.object_listing import ObjectListing
     from mrcore.storage.intermediate.owned_folder import OwnedFolder
 
@@ -55,13 +55,22 @@ class KnownFiles(dict[bytes, "Input"]):
         return KnownFiles, ()
 
 
+class LastListing(list["Found"]):
+    """Holds at most one listing. It is pickled as empty."""
+
+    def __reduce__(self) -> tuple[type[LastListing], tuple[()]]:
+        return LastListing, ()
+
+
 class Paths(tuple[str | bytes, ...]):
     """A tuple of file, directory and pattern paths, with the options for listing them.
 
     Files that are not data are skipped (:mod:`mrcore.formats.discovery.skipping`).
 
     Attributes:
+        format: the name of the table format that the files are read as, or empty while it is being detected.
         hive_partitioning: see :func:`mrcore.read_csv`.
+        follows_links: symlinks to directories are followed.
         is_followed: a stream reads the files.
         is_from_shell: the paths may come from a shell's expansion of a pattern.
         skips_hidden: skip names that begin with ``.`` or ``_``, as Hadoop does, even if the input is not a table.
@@ -69,6 +78,8 @@ class Paths(tuple[str | bytes, ...]):
         told: the notes printed so far.
         logs: by URL, the first names in each store directory that might be the log of a versioned table.
         known: the table files that the reader inspected for their columns, cached because each job lists them again.
+        found: holds a listing that a command has just made, which planning takes instead of listing the files again.
+        refuses_json: a pipe with JSON lines is an error, because the user has not stated that it is text.
         listing: a list that receives the first object listing, if all later listings must reuse it.
         partition_filter: returns the object directories that the plan's filters may need; the others are pruned
             (:mod:`mrcore.plan.partition_filter`). It is part of the plan's fingerprint.
@@ -92,12 +103,16 @@ class Paths(tuple[str | bytes, ...]):
 
     reader: Reader = "text"
     all_files = False
+    format = ""
     hive_partitioning: bool | None = None
+    follows_links = True
     is_followed = False
     is_from_shell = False
     skips_hidden = False
     is_quiet = False
     known: KnownFiles | None = None  # pickles of earlier releases have none
+    found: LastListing | None = None
+    refuses_json = False
     listing: list[ObjectListing] | None = None
     partition_filter: Callable[[Iterable[bytes]], Container[bytes]] | None = None
     schemas: tuple[int, ...] = ()
@@ -176,13 +191,14 @@ def messages_of(paths: Iterable[str | bytes]) -> Any:
 
 
 def _data_among(paths: Iterable[str | bytes]) -> list[str | bytes]:
-    """Returns the paths without job reports that are listed together with the data files of the same output."""
+    """Returns the paths without job reports that are listed together with data files."""
     path_list = list(paths)
-    if len(path_list) < 2:  # the common case, which avoids the import
+    if len(path_list) < 2 or type(paths) is Paths:  # a single path avoids the import, and Paths are checked already
         return path_list
     from mrcore.formats.discovery.report_files import without_reports
+    from mrcore.formats.discovery.report_folders import without_report_folders
 
-    return without_reports(Paths(path_list))
+    return without_reports(without_report_folders(Paths(path_list)))
 
 
 def text_paths(paths: Iterable[str | bytes], *, all_files: bool = False) -> Paths:

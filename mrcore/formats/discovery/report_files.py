@@ -1,8 +1,9 @@
-"""Excludes an output's report files when they are named together with its data files, as by ``out/*.jsonl``.
+"""Excludes the report files inside an output when they are named together with its data files, as by ``out/*.jsonl``.
 
-mrcore's own listings of directories and patterns never include reports (:mod:`mrcore.formats.discovery.inputs`). But a
-shell expands a pattern before mrcore sees it, and a list of removed documents would then be read as documents. A report
-that is named without any data file of its output is read.
+Outputs written before version 0.14 hold their reports; for the others, see
+:mod:`mrcore.formats.discovery.report_folders`. mrcore's own listings of directories and patterns never include these
+files (:mod:`mrcore.formats.discovery.inputs`). But a shell expands a pattern before mrcore sees it, and a list of
+removed documents would then be read as documents. A report that is named without any data file of its output is read.
 """
 
 from __future__ import annotations
@@ -50,12 +51,13 @@ def without_reports(paths: Sequence[str | bytes]) -> list[str | bytes]:
 def reports_note(skipped: Iterable[bytes]) -> str:
     """Returns a note that lists the reports among the skipped files, or an empty string if there are none."""
     reports = [path for path in skipped if os.fsdecode(os.path.basename(path)) in REPORT_NAMES]
-    if not reports:
-        return ""
-    return (
-        f"skipped as reports of an mrcore job: {summarize_paths(reports)}: to read one, pass its path without the "
-        "data files"
-    )
+    return skipped_reports_note(reports) if reports else ""
+
+
+def skipped_reports_note(reports: Iterable[bytes]) -> str:
+    """Returns the note on report files that were skipped."""
+    remedy = "to read one, pass its path without the data files"
+    return f"skipped as reports of an mrcore job: {summarize_paths(reports)}: {remedy}"
 
 
 def _folder_of(path: str) -> str:

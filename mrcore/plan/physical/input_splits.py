@@ -168,6 +168,8 @@ def find_source(
         inputs = [_with_estimated_size(source) if source.size is None else source for source in inputs]
         if _is_recoded(files):
             inputs = [source if source.packing else source._replace(packing=RECODED) for source in inputs]
+    elif any(source.size is None and streams.open_pipe(source.path) for source in inputs):  # its start is buffered
+        inputs = [_with_estimated_size(source) if source.size is None else source for source in inputs]
     if snapshots is not None and not states and not isinstance(files.form, Columnar):
         has_no_lines = isinstance(files, Text) and bool(files.keys.delimiter)
         inputs = snapshots.pin(inputs, files.form, keeps_last=has_no_lines or isinstance(files.paths, Operands))

@@ -7,6 +7,8 @@ import os
 from msgspec.structs import replace
 
 from mrcore.engine.spec import NO_DOCUMENT, Elements, ElementSource, RowSource, Span, TextSource
+from mrcore.formats.discovery.inputs import skips_binary
+from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.row_form import Columnar, JsonLines
 from mrcore.plan.physical.scan_conditions import conditions_on
 from mrcore.plan.physical.scans import MaterializedRows, Output, Rows, RowsInParts, Stored, Text
@@ -49,7 +51,12 @@ def task_sources(
 def text_sources(splits: Sequence[tuple[Span, ...]], read: Text, skips: int) -> list[TextSource]:
     """Returns a text source for each split, which reads either the files' text or one column of their rows."""
     if read.column is None:
-        return [TextSource(spans, read.keys) for spans in splits]
+        options = options_of(read.paths)
+        is_skipping = skips_binary(options, raw=read.raw) and not read.cut
+        return [
+            TextSource(spans, read.keys, skips_binary=is_skipping, refuses_json=options.refuses_json)
+            for spans in splits
+        ]
     assert read.form is not None
     rows = RowSource((), read.form, (read.column,), skips=skips)
     return [TextSource(spans, read.keys, replace(rows, spans=spans[:1])) for spans in splits]

@@ -44,12 +44,15 @@ def test_the_all_files_option_reads_uncommitted_files():
     assert values(mr.read_csv("t/*/*.csv", all_files=True)) == [0, 1, 2, 3, 4]
 
 
-def test_a_named_file_is_read_with_a_note(capsys):
+def test_named_uncommitted_files_are_refused(capsys):
     os.chdir("t/k=1")
     assert values(mr.read_csv(KEPT)) == [0]
     assert "Databricks" not in capsys.readouterr().err
-    assert values(mr.read_csv([KEPT, RUNNING])) == [0, 3]
-    assert f"reading files that Databricks marks as uncommitted or removed: {RUNNING}" in capsys.readouterr().err
+    for other in RUNNING, RETRIED, REMOVED:
+        for read in mr.read_csv, mr.read_text:
+            with pytest.raises(mr.InputError, match=f"uncommitted or removed: {other}: .*all_files=True"):
+                read([other, KEPT]).collect(HERE)
+    assert values(mr.read_csv([KEPT, RUNNING], all_files=True)) == [0, 3]
 
 
 def test_a_stream_reads_uncommitted_files_with_a_note(capsys):

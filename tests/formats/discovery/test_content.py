@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import gzip
+import importlib.util
 import io
 import lzma
 import os
 import re
 import sqlite3
+import sys
 import zipfile
 import zlib
 from compression import zstd
@@ -229,8 +231,50 @@ def test_a_folder_of_tables_is_no_text_but_source_code_with_binaries_is(capsys):
         words("set")
     for name, data in {"a.py": b"word", "b.html": PAGE, "c.pdf": PDF, "d.xlsx": workbook()}.items():
         put(f"src/{name}", data)
-    assert words("src") == words("src", compression="none")
-    assert "not text, and are read as bytes: src/c.pdf, src/d.xlsx" in capsys.readouterr().err
+    assert words("src") == words(["src/a.py", "src/b.html"])
+    assert "skipped as not text: src/c.pdf, src/d.xlsx" in capsys.readouterr().err
+    assert words("src", all_files=True) == words("src", compression="none") != words("src")
+
+
+BINARY = {
+    "logo.png": b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR junk",
+    "photo.txt": b"\xff\xd8\xff\xe0\0\x10JFIF junk",
+    "program": Path(os.path.realpath(sys.executable)).read_bytes()[:2000],
+    "module.pyc": importlib.util.MAGIC_NUMBER + bytes(12) + b" junk",
+    "manual": PDF,
+    ".a.txt.swo": b"b0VIM 9.1\0\0 junk",
+    "a.txt.swp": b"junk",
+    "#a.txt#": b"junk",
+}
+
+
+@pytest.mark.parametrize("count", [1, 40])  # the planner inspects only the first files
+@pytest.mark.parametrize("name", BINARY)
+def test_text_readers_skip_swap_files_and_binary_files_of_a_directory(name, count, capsys):
+    for number in range(count):
+        put(f"in/!{number}.txt", b"word\n")
+    put(f"in/{name}", BINARY[name])
+    text = mr.read_text("in")
+    assert words("in") == words("in/**") == [(b"word", count)]
+    said = capsys.readouterr().err
+    assert said.count("skipped as not text") == said.count(f"in/{name}") == 2 and "all_files=True" in said
+    assert text.map(len).collect(HERE) == [4] * count
+    assert text.size(executor=HERE) == mr.read_text("in", encoding="utf-8", errors="replace").size() == count
+    assert len(words("in", all_files=True)) > 1
+    assert mr.read_whole_files("in", encoding=None).size(executor=HERE) == count + 1
+
+
+def test_nul_bytes_backups_and_named_images_are_read(capsys):
+    put("in/a", b"a\0b c\n")
+    put("in/b", b"\0\0\0\0 c\n")
+    put("in/b~", b"c\n")
+    assert dict(words("in"))[b"c"] == 3
+    put("images/logo.png", BINARY["logo.png"])
+    assert dict(words(["images", "images/logo.png"]))[b"junk"] == 1
+    assert capsys.readouterr().err == ""
+    assert words(["in", "images"]) == words("in")
+    with pytest.raises(mr.InputError, match=r"a binary file, not text: images/logo\.png"):
+        words("images")
 
 
 @pytest.mark.parametrize("data", [PAGE, POINTER])

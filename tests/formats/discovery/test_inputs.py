@@ -100,14 +100,14 @@ def test_an_unreadable_file_is_known_before_anything_runs(folder, monkeypatch):
         names(folder, b"f")
 
 
-def test_links_to_files_count_links_to_folders_are_not_followed_and_dangling_ones_are_not_there(folder):
+def test_links_to_files_and_folders_are_followed_and_dangling_ones_are_not_there(folder):
     put(folder, b"d/f", b"elsewhere/g")
     os.symlink(b"../elsewhere/g", os.path.join(folder, b"d/link"))
     os.symlink(b"../elsewhere", os.path.join(folder, b"d/folder"))
     os.symlink(b".", os.path.join(folder, b"d/loop"))
     os.symlink(b"nowhere", os.path.join(folder, b"d/dangling"))
-    assert names(folder, b"d") == [b"d/f", b"d/link"]
-    assert names(folder, b"d/folder") == [b"d/folder/g"], "but what is named is opened"
+    assert names(folder, b"d") == [b"d/f", b"d/folder/g"]
+    assert names(folder, b"d/folder") == [b"d/folder/g"]
 
 
 def test_a_fifo_is_a_stream_when_named_and_no_file_of_a_folder(folder):

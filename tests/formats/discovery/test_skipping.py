@@ -25,11 +25,15 @@ BOOKKEEPING = [
     "sub/.spark-staging-5f0c/part-00000", "__magic/job-1/a.csv.pending", "__magic_job-1/task_1.pendingset",
 ]  # fmt: skip
 BESIDE_TABLES = [
-    ".hidden", "_notes.csv", "__init__.py", "_old/a.csv", "README", "README.md", "readme.txt", "sub/Readme_de.txt",
-    "LICENSE", "LICENSE-MIT", "license.txt", "card.md", "dataset_info.json", "_metadata", "_common_metadata",
-    "~$a.csv", "a.csv~", "_tmp/a.txt", "_tmp.txt", "__magic__/a.txt", ".staging/a.txt", ".hive-staging.txt",
+    ".hidden", ".b.csv", "_notes.txt", "__init__.py", "_build/a.html", "README", "README.md", "readme.txt",
+    "sub/Readme_de.txt", "LICENSE", "LICENSE-MIT", "license.txt", "card.md", "dataset_info.json", "_metadata",
+    "_common_metadata", "~$a.csv", "a.csv~", "_tmp/a.txt", "_tmp.txt", "__magic__/a.txt", ".staging/a.txt",
+    ".hive-staging.txt",
 ]  # fmt: skip
-DATA = ["readme.csv", "licenses.txt", "LICENSE.csv", "state.json", "a_b/c.csv", "x.tmp", "x.pending", "metadata/a.csv"]
+DATA = [
+    "readme.csv", "licenses.txt", "LICENSE.csv", "state.json", "a_b/c.csv", "x.tmp", "x.pending", "metadata/a.csv",
+    "_unassigned.csv", "sub/_b.CSV",
+]  # fmt: skip
 
 
 @pytest.fixture(autouse=True)
@@ -71,13 +75,46 @@ def test_each_reader_skips_its_own_kinds_and_says_so(name, capsys):
         assert capsys.readouterr().err == ""
 
 
+JSON_ROW = '{"v": 2}\n'
+
+
+@pytest.mark.parametrize(
+    ("read", "files", "wanted"),
+    [
+        (mr.read_jsonl, {"a.jsonl": '{"v": 1}\n', "AUTHORS.json": JSON_ROW, "_b.ndjson": JSON_ROW}, [1, 2, 2]),
+        (mr.read_jsonl, {"a.json": '{"v": 1}\n', "_metadata.json": JSON_ROW, "_removed.jsonl": JSON_ROW}, [1]),
+        (mr.read_csv, {"a.csv": "v\n1\n", "AUTHORS.json": JSON_ROW, "_b.jsonl": JSON_ROW}, [1]),
+        (mr.read_csv, {"part-0": "v\n1\n", "_b.csv": "v\n2\n", "_c": "v\n4\n"}, [1, 2]),
+        (mr.read_csv, {"a.txt": "v\n1\n", "_b.txt": "v\n2\n", "README.txt": "v\n4\n"}, [1, 2]),
+        (mr.read_csv, {"_b.csv": "v\n2\n"}, [2]),
+        (mr.read_parquet, {"a.parquet": {"v": [1]}, "_b.parquet": {"v": [2]}, "_log/c.csv": "v\n4\n"}, [1, 2]),
+    ],
+)
+def test_a_file_with_the_extension_of_the_reader_is_data(read, files, wanted):
+    put({f"in/{name}": content for name, content in files.items()})
+    assert values(read("in")) == values(read("in/*")) == values(mr.read_files("in")) == wanted
+
+
+@pytest.mark.parametrize("name", ["_old/b.csv", "_old/deep/_b.csv", "_old/part-00000"])
+def test_a_folder_with_an_underscore_and_data_files_stops_the_job(name):
+    put({"in/new/a.csv": "v\n1\n", f"in/{name}": "v\n2\n"})
+    for path in "in", "in/*", "in/*/**", "in/**/[!a]*":
+        with pytest.raises(mr.InputError, match=f"holds data files: in/_old, such as in/{name}: "):
+            mr.read_csv(path)
+    assert values(mr.read_csv(["in", "in/_old"])) == values(mr.read_csv("in", all_files=True)) == [1, 2]
+    assert values(mr.read_csv("in/[!_]*")) == [1]
+    assert followed(mr.read_csv("in", follow=True)) == [{"v": 1}]
+    os.rename("in/_old", "in/.old")
+    assert values(mr.read_csv("in")) == [1]
+
+
 def test_the_note_counts_and_is_not_repeated(shell):
     os.chdir(shell.folder)
-    put({"in/a.csv": "v\n1\n", "in/_SUCCESS": "", **{f"in/_{number}.csv": "v\n10\n" for number in range(5)}})
+    put({"in/a.csv": "v\n1\n", "in/_SUCCESS": "", **{f"in/.{number}.csv": "v\n10\n" for number in range(5)}})
     done = shell.run("aggregate", "--agg", "sum:v", "in")
     assert done.out == b"sum_v\n1\n"
     (note,) = done.err.decode().splitlines()
-    assert "skipped" in note and "in/_0.csv, in/_1.csv, in/_2.csv and 2 more" in note
+    assert "skipped" in note and "in/.0.csv, in/.1.csv, in/.2.csv and 2 more" in note
     assert "--all-files" in note and "all_files=True" in note
     assert shell.run("aggregate", "--agg", "sum:v", "--all-files", "in")[1:3] == (b"sum_v\n51\n", b"")
 
@@ -99,7 +136,7 @@ class Lines(mr.MapReduce):
 
 
 def test_two_readers_of_one_folder_keep_their_own_files():
-    put({"in/a.csv": "v\n1\n", "in/_b.csv": "v\n2\n"})
+    put({"in/a.csv": "v\n1\n", "in/.b.csv": "v\n2\n"})
     assert values(mr.read_csv("in").union(mr.read_csv("in", all_files=True))) == [1, 1, 2]
 
 
@@ -112,7 +149,7 @@ def test_a_skipped_file_does_not_matter_to_a_job_that_resumes():
 
 def test_patterns_skip_what_they_do_not_ask_for(capsys):
     put({"in/a.csv": "v\n1\n", "in/_b.csv": "v\n2\n", "in/_temporary/0/c.csv": "v\n4\n", "in/README.md": "v\n8\n"})
-    for pattern, wanted in {"in/*": [1], "in/**/*.csv": [1], "in/_*.csv": [2], "in/_temporary/*/*": [4]}.items():
+    for pattern, wanted in {"in/*": [1, 2], "in/**/*.csv": [1, 2], "in/_*.csv": [2], "in/_temporary/*/*": [4]}.items():
         assert values(mr.read_csv(pattern)) == wanted
     with pytest.raises(mr.InputError, match=r"no file matches except those skipped.*all_files=True"):
         mr.read_csv("in/*.md")
@@ -146,6 +183,7 @@ def test_own_bookkeeping_files_are_skipped_silently_even_after_shell_expansion(c
 
 def test_followed_folders_have_the_same_rules(capsys):
     put({"in/_k=a/a.csv": "v\n1\n", "in/README.md": "# x\n", "in/__init__.py": "y\n", "in/b.csv.tmp": "v\n"})
+    put({"in/_k=a/_b.csv": "v\n2\n"})
     assert followed(mr.read_csv("in", follow=True)) == [{"v": 1, "_k": "a"}]
     assert capsys.readouterr().err.count("skipped as not data") == 1
 
@@ -166,13 +204,17 @@ def test_followed_text_skips_bookkeeping_and_unfinished_files(all_files, words, 
         ("Iceberg", "metadata/v1.metadata.json"),
     ],
 )
-def test_tables_with_a_log_are_refused_by_name(kind, log, capsys):
+def test_tables_with_a_log_are_refused_by_name(kind, log):
     put({"lake/t/data/k=a/new.parquet": {"v": [1]}, "lake/t/data/k=a/old.parquet": {"v": [2]}, f"lake/t/{log}": "{}"})
-    for path in ("lake", "lake/t", "lake/t/data/k=a", "lake/t/data/*/*.parquet", "lake/**/*.parquet"):
+    put({"folders/a.parquet": {"v": [3]}, "files/a.parquet": {"v": [3]}})
+    os.symlink("../lake/t/data/k=a", "folders/link")
+    os.symlink("../lake/t/data/k=a/old.parquet", "files/link")
+    listed = "lake", "lake/t", "lake/t/data/k=a", "lake/t/data/*/*.parquet", "lake/**/*.parquet"
+    named = "lake/t/data/k=a/new.parquet", sorted(Path("lake/t/data/k=a").iterdir())
+    for path in (*listed, *named, "folders", "folders/link/old.parquet", "files", "files/link"):
         with pytest.raises(mr.InputError, match=f"a {kind} table.*lake/t: .*export its current rows"):
             mr.read_parquet(path)
-    assert values(mr.read_parquet("lake/t/data/k=a/new.parquet")) == [1]
-    assert "may hold deleted rows" in capsys.readouterr().err
+    assert values(mr.read_parquet("lake/t/data/k=a/new.parquet", all_files=True)) == [1]
     assert values(mr.read_parquet("lake/t/data", all_files=True)) == [1, 2]
 
 

@@ -1,7 +1,8 @@
-"""Prevents a stream that the service runs from following a symbolic link out of the allowed directories.
+"""Prevents a job or a stream that the service runs from following a symbolic link out of the allowed directories.
 
-A link can appear in a followed directory at any time, so each file is checked after it is opened. The rule is stored in
-an environment variable, because worker processes need it too.
+A listing checks each link before it follows it. In a directory that a stream follows, a link can appear at any time, so
+each file is also checked after it is opened. The rule is stored in an environment variable, because worker processes
+need it too.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 _VARIABLE = "MRCORE_LINKS_WITHIN"
+_OUTSIDE = "it resolves outside the folders that the service allows"
 
 
 def confine_links(roots: Sequence[str], forbidden: str) -> None:
@@ -23,13 +25,19 @@ def confine_links(roots: Sequence[str], forbidden: str) -> None:
     os.environ[_VARIABLE] = json.dumps([forbidden, *roots])
 
 
-def is_allowed(folder: bytes) -> bool:
-    """Whether a directory that the user has not named may be searched for rotated files."""
+def is_allowed(path: bytes) -> bool:
+    """Whether a path that the user has not named may be read."""
     if not (rule := os.environ.get(_VARIABLE)):
         return True
     forbidden, *roots = _folders_of(rule)
-    real = os.path.realpath(folder) + b"/"
+    real = os.path.realpath(path) + b"/"
     return real.startswith(tuple(roots)) and not real.startswith(forbidden)
+
+
+def check_target(link: bytes) -> None:
+    """Raises ``InputError`` if a symbolic link that a listing has found leads outside the allowed directories."""
+    if not is_allowed(link):
+        raise InputError(f"not allowed: {shown(link.rstrip(b'/'))}: {_OUTSIDE}: remove the link")
 
 
 def _folders_of(rule: str) -> list[bytes]:
@@ -50,5 +58,4 @@ def check_link(path: bytes, fd: int) -> None:
         real_path = os.readlink(b"/proc/self/fd/%d" % fd)
         is_within = real_path.startswith(tuple(roots)) or real_path == os.path.abspath(path)
         if real_path.startswith(forbidden) or not is_within:
-            reason = "it resolves outside the folders that the service allows"
-            raise InputError(f"not allowed: {shown(path)}: {reason}: remove it, and start the stream again")
+            raise InputError(f"not allowed: {shown(path)}: {_OUTSIDE}: remove it, and start the stream again")
