@@ -116,7 +116,7 @@ def _perform(arguments: argparse.Namespace, closed: set[int]) -> int:
     status: int = _run_verb(arguments, closed)
     if sys.stdout is not None:
         write_out()
-    if arguments.verb in ("sort", "distinct") and not arguments.quiet and first_path.endswith(_TABLE_SUFFIXES):
+    if arguments.verb in ("sort", "top", "distinct") and not arguments.quiet and first_path.endswith(_TABLE_SUFFIXES):
         from mrcore.cli.guesses.tables_as_text import note_table_as_text
 
         note_table_as_text(arguments, first_path)

@@ -2,7 +2,7 @@
 
 Start with ``registry``, the table of formats, and ``row_form``, which defines columns and the read options of each
 format. ``table_formats`` detects the format of an input, and ``message_rules`` describes how messages become rows.
-``counted_tables`` and ``plain_text`` recognize input of another kind than a command expects.
+``counted_json`` and ``plain_text`` recognize input of another kind than a command expects.
 
 * ``csv``, ``json``, ``parquet``, ``arrow`` and ``text`` each cover one format.
 * ``discovery`` expands the user's paths into a list of input files.

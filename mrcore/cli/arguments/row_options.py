@@ -13,7 +13,7 @@ from mrcore.cli.arguments.encoding_options import decoding_in
 from mrcore.cli.arguments.input_options import columnar_form_of, delimiter_of, input_paths, types_of
 from mrcore.cli.arguments.options import add_form
 from mrcore.cli.arguments.server_options import add_topic_input, names_server
-from mrcore.cli.parser import DefaultValue, Parser
+from mrcore.cli.parser import Parser
 from mrcore.errors import ErrorCode, InputError, UsageError, code_of, shown, suppress_unless_outage, with_code_of
 from mrcore.formats.registry import COLUMNAR
 
@@ -258,7 +258,7 @@ def _find_json_input(paths: Paths, arguments: argparse.Namespace) -> bytes:
     """Returns the path of the first file if all the input files are JSON, and otherwise empty bytes.
 
     Raises:
-        UsageError: only some files are JSON lines, or CSV would be split at white space.
+        UsageError: only some files are JSON lines.
     """
     from mrcore.formats.discovery.inputs import Found, find_inputs
     from mrcore.formats.discovery.paths import LastListing
@@ -270,42 +270,15 @@ def _find_json_input(paths: Paths, arguments: argparse.Namespace) -> bytes:
         inputs = find_inputs(paths)
         paths.found = LastListing([] if is_followed else [Found(paths, False, tuple(inputs))])
     paths.is_quiet = False
-    if not any(source.first_byte == b"{" or source.packing or _has_table_name(source.path) for source in inputs):
+    if not any(source.first_byte == b"{" or source.packing or b"json" in source.path[-6:] for source in inputs):
         return b""
-    from mrcore.formats.counted_tables import are_csv, data_files, find_json
+    from mrcore.formats.counted_json import find_json
     from mrcore.formats.discovery.content import json_as_text_error
 
-    files = data_files(inputs, {*map(os.fsencode, paths)})
-    # With a tokenizer or --of, the user has chosen how delimiters are treated.
-    is_default = arguments.tokenizer == "whitespace" and isinstance(
-        getattr(arguments, "of", DefaultValue()), DefaultValue
-    )
-    if is_default and are_csv(files):
-        raise UsageError(_csv_as_text_message(arguments, files[0].path))
-    json_file, is_all_json = find_json(files)
+    json_file, is_all_json = find_json(inputs, {*map(os.fsencode, paths)})
     if json_file is not None and not is_all_json:
         raise json_as_text_error(json_file.path, "count the JSON files separately, with --field to name their text")
     return b"" if json_file is None else json_file.path
-
-
-def _has_table_name(path: bytes) -> bool:
-    """Whether a name may be that of JSON or CSV. This is a quick test for very many files."""
-    return path[-6:].lower().endswith((b"json", b".jsonl", b".csv"))
-
-
-def _csv_as_text_message(arguments: argparse.Namespace, path: bytes) -> str:
-    """Returns the error message for CSV that a counting command would split at white space."""
-    from mrcore.cli.guesses.equivalents import WITH_TABLE
-    from mrcore.cli.guesses.recipes import format_advice
-
-    message = (
-        f"the input is CSV, whose header and delimiters are not words: {shown(path)}: name the column that holds the "
-        "text with --field, or count the raw text with --format text"
-    )
-    if arguments.verb not in WITH_TABLE:
-        return message
-    counts = [str(arguments.top)] if arguments.verb == "top" else []
-    return f"{message}; {format_advice(WITH_TABLE[arguments.verb], [*counts, os.fsdecode(path)])}"
 
 
 def _text_field_of(arguments: argparse.Namespace, path: bytes) -> Scan:

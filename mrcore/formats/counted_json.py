@@ -1,6 +1,6 @@
-"""Recognizes tables among the files of a counting command, whose keys, header and delimiters are not words.
+"""Recognizes JSON among the files of a counting command, because its keys and punctuation are not words.
 
-:func:`mrcore.cli.arguments.row_options.text_of_files` imports this module only if a name or a first byte suggests one.
+:func:`mrcore.cli.arguments.row_options.text_of_files` imports this module only if a name or a first byte suggests JSON.
 """
 
 from __future__ import annotations
@@ -24,19 +24,16 @@ _JSON_LINES = (b".jsonl", b".ndjson")
 _START_BYTES = 64 << 10
 
 
-def data_files(inputs: Sequence[Input], named: Container[bytes]) -> list[Input]:
-    """Returns the non-empty files, without the documentation that a table reader would skip unless it is named."""
-    files = [source for source in inputs if source.size]
-    return [
-        source for source in files if source.path in named or not is_auxiliary_name(os.path.basename(source.path))
-    ] or files
-
-
-def find_json(files: Sequence[Input]) -> tuple[Input | None, bool]:
+def find_json(inputs: Sequence[Input], named: Container[bytes]) -> tuple[Input | None, bool]:
     """Returns a file of JSON lines, or None, and whether all the files are JSON.
 
-    A single JSON document counts only if all the files are JSON, because trees of source code have many.
+    A single JSON document counts only if all the files are JSON, because trees of source code have many. Empty files
+    are ignored, and so is the documentation that a table reader would skip because it is not among ``named``.
     """
+    files = [source for source in inputs if source.size]
+    files = [
+        source for source in files if source.path in named or not is_auxiliary_name(os.path.basename(source.path))
+    ] or files
     candidates = [source for source in files if source.first_byte == b"{"][:SNIFFED_FILES]
     candidates += [source for source in files if source.packing][:1]  # decompressing even the start can be slow
     object_counts = {source.path: _leading_objects(source) for source in candidates}
@@ -57,11 +54,6 @@ def find_json(files: Sequence[Input]) -> tuple[Input | None, bool]:
         if table_extension(source.path) in _JSON_LINES or object_counts.get(source.path, 0) > 1
     )
     return next(json_lines, None), False
-
-
-def are_csv(files: Sequence[Input]) -> bool:
-    """Whether there are files, and the name of each says that it is CSV."""
-    return bool(files) and all(table_extension(source.path) == b".csv" for source in files)
 
 
 def _kind_of(path: bytes) -> bytes:
