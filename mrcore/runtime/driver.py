@@ -53,7 +53,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from mrcore.formats.discovery.inputs import Input
     from mrcore.plan.options import Options
     from mrcore.plan.physical.sizing import Sizing
     from mrcore.plan.physical.stages import StageGraph
@@ -208,10 +207,6 @@ def _run_job_once(
 
         if (finished := find_finished(group, identity, options.tmp, graph)) is not None:
             return _results_of_finished_job(graph, options, sizing, finished[: len(graph.ends)], group, control, clock)
-    if word_inputs := _word_inputs(graph, sizing):
-        from mrcore.formats.json import json_words
-
-        json_words.note_json_inputs(word_inputs)
     control.say(Planned(sizing.input_bytes, sum([stage.kind.phases(stage) for stage in graph.stages])))
     control.check()
     description = _history_description(graph, sizing)
@@ -246,8 +241,6 @@ def _run_job_once(
 
             check_times(findings)
             findings += left_out_of_windows(counters[0], has_keyed=steps.has_keyed_operators)
-        if word_inputs:
-            json_words.note_json_pipes(findings)
         for finding in findings:
             if finding.kind.is_told:
                 note(finding.text())
@@ -317,19 +310,6 @@ def _share_refusals(sinks: Sequence[Sink | None], options: Options, skipped: Ski
         if isinstance(sink, ExternalSink):
             sink.refusals = refusals
     return refusals
-
-
-def _word_inputs(graph: StageGraph, sizing: Sizing) -> list[Input]:
-    """Returns the plain text inputs that the job tokenizes into words."""
-    inputs: list[Input] = []
-    for (index, number), splits in sizing.splits.items():
-        read = graph.stages[index].sources[number].read
-        if isinstance(read, Text) and read.form is None and not read.raw:
-            from mrcore.formats.json.json_words import are_words
-
-            if are_words(read.keys.tokenizer):
-                inputs += splits.inputs
-    return inputs
 
 
 def _run_checked(steps: StageSteps) -> list[int]:

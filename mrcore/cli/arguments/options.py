@@ -73,7 +73,10 @@ def add_keys(parser: Parser) -> argparse._ActionsContainer:
         "--keep-dotted-i", action="store_true", help="with --lower, do not fold the capital I with a dot (U+0130) to i"
     )
     common.add_argument(
-        "--field", metavar="COLUMN", help="read the text from this column of a table, such as user.name"
+        "--field",
+        metavar="COLUMN",
+        help="read the text from this column of a table, such as user.name (default for JSON lines: text; "
+        "--format text counts their raw text instead)",
     )
     add_form(parser)
     return common
