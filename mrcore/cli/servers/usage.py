@@ -98,7 +98,8 @@ def _check_input(arguments: argparse.Namespace) -> None:
     """Raises UsageError if the input topics conflict with each other, with input files or with the options."""
     topics = [topic_url(path) for path in arguments.paths if server_kind(path)]
     if not topics:
-        formats = [f"--format {arguments.format}"] if arguments.format in MESSAGE_FORMATS else []
+        is_raw_text = arguments.format == "text" and "keep_dotted_i" in arguments  # valid for the counting commands
+        formats = [f"--format {arguments.format}"] if arguments.format in MESSAGE_FORMATS and not is_raw_text else []
         if flags := [*given_flags(arguments, TOPIC_INPUT), *formats]:
             raise UsageError(f"{flags[0]} applies only to a topic, such as {TOPIC_FORM}: remove it")
         return
