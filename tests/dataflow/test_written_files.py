@@ -194,21 +194,19 @@ def test_lines_that_the_driver_merges_become_one_table(kind):
     assert named.to_arrow(**HERE)["line"].to_pylist() == ["a,1", "b,2", "k,v"]
 
 
-def test_the_method_wins_over_the_name_and_run_follows_it():
-    rows().write_csv("out.jsonl", **HERE)
+def test_run_and_submit_follow_the_name():
     rows().run("run.csv", **HERE)
     rows().submit("run.parquet", **HERE).wait()
-    rows().write_tsv("tabs.csv", single=True, **HERE)
-    assert content("out.jsonl") == content("run.csv") == CSV and content("tabs.csv") == CSV.replace(b",", b"\t")
+    assert content("run.csv") == CSV
     assert pq.read_table("run.parquet").to_pylist() == ROWS
 
 
-@pytest.mark.parametrize("name", ["out.csv/", "there.csv.gz", "out.arrow", "v1.2"])
+@pytest.mark.parametrize("name", ["out.csv/", "there.csv.gz", "out.arrow/", "v1.2"])
 def test_a_directory_output_stays_a_directory_despite_its_extension(name, capsys):
     os.mkdir("there.csv.gz")
     (part,) = rows().write_csv(name, **HERE).outputs
     assert part == os.path.join(name, "part-00000") and content(part) == CSV
-    assert ("add single=True for one file" in capsys.readouterr().err) == (name == "out.arrow")
+    assert capsys.readouterr().err == ""
 
 
 @pytest.mark.parametrize("name", ["out.zip", "out.csv.br", "out.tar.gz", "out.snappy"])
@@ -265,10 +263,10 @@ def test_an_invalid_url_is_refused_before_anything_is_made(call):
     ],
     ids=["native", "function", "groups"],
 )
-def test_formulas_are_escaped_only_if_that_is_asked_for(make, how):
+def test_the_option_escapes_every_cell_with_a_sign_or_none(make, how):
     pathlib.Path("in.csv").write_bytes(text := b'=k,v\n"=a,b",-1\n@c,2\n')
     plain = gzip.decompress if "compression" in how else bytes
-    assert plain(content(make(rows()).write_csv("exact", **how, **HERE).outputs[0])) == text
+    assert plain(content(make(rows()).write_csv("exact", escape_formulas=False, **how, **HERE).outputs[0])) == text
     result = make(rows()).write_csv("safe", escape_formulas=True, **how, **HERE)
     assert plain(content(result.outputs[0])) == b"'=k,v\n\"'=a,b\",-1\n'@c,2\n"
     assert list(result.read()) == [{"'=k": "'=a,b", "v": -1}, {"'=k": "'@c", "v": 2}]

@@ -6,7 +6,6 @@ import json
 import pytest
 from terminal_screen import typed
 
-import mrcore as mr
 from mrcore.storage.filesystem.files import write_error
 from mrcore.storage.job_history.history import JobRecord
 
@@ -97,22 +96,10 @@ def test_the_list_has_the_latest_jobs_with_their_inputs(shell, monkeypatch):
     assert (status, shown.count(" (7 files)")) == (0, 20)
 
 
-def test_a_name_that_promises_another_format_gets_a_note(tmp_path, capsys):
-    (tmp_path / "x.csv").write_bytes(b"a,b\n1,2\n")
-    rows = mr.read_csv(tmp_path / "x.csv")
-    rows.write_csv(tmp_path / "y.csv", executor=mr.Inline())
-    assert capsys.readouterr().err == ""
-    rows.write_csv(tmp_path / "y.tsv", executor=mr.Inline())
-    assert "y.tsv is written as CSV, despite its name: call write_tsv()" in capsys.readouterr().err
-    assert (tmp_path / "y.tsv").read_bytes() == b"a,b\n1,2\n"
-    rows.write_csv(tmp_path / "y.xlsx", executor=mr.Inline())
-    assert "mrcore writes no .xlsx files: name it *.csv" in capsys.readouterr().err
-
-
 def test_a_limit_on_the_size_of_files_is_no_full_disk():
     assert "file too large: out: raise the limit" in str(write_error(b"out", OSError(errno.EFBIG, "")))
 
 
 def test_convert_prints_a_note_about_the_output_name_once(shell):
-    done = shell.run("convert", "-o", "y.xlsx", shell.write("x.csv", b"a,b\n1,2\n"))
-    assert done.err.count(b"mrcore writes no .xlsx files") == 1
+    done = shell.run("convert", "--resume", "-o", "y.csv", shell.write("x.csv", b"a,b\n1,2\n"))
+    assert done.err.count(b"cannot be resumed") == 1
