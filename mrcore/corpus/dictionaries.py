@@ -62,8 +62,8 @@ class DictionaryUnifier:
     cannot read them.
     """
 
-    def __init__(self, schema: Any, paths: Sequence[Path], folder: bytes | None) -> None:
-        self._folder = folder or tempfile.gettempdirb()
+    def __init__(self, schema: Any, paths: Sequence[Path], folder: bytes) -> None:
+        self._folder = folder
         self._paths = paths
         self._dictionaries: dict[Path, Any] = {}
         with writing(self._folder):

@@ -242,7 +242,7 @@ class Output:
     def _table_writer(self, number: int, write: Callable[[memoryview], None]) -> TableWriter:
         from mrcore.corpus.tables import TableWriter
 
-        writer = TableWriter(write, self._layout_of(number), self.job)
+        writer = TableWriter(write, self._layout_of(number), self.job, self._steps.execution.work.path)
         self._stack.callback(writer.abandon)
         return writer
 
@@ -286,12 +286,27 @@ class Output:
 
     def _publish(self, name: str, path: bytes, part: FolderPart, uploaded: int | None = None) -> None:
         """Passes a finished file to the job's report or to its sink, and counts its records and bytes."""
+        if not part.records and self._omits_if_empty(name):
+            self._records[name] = 0
+            return
         is_report = self.is_single or name in REPORTS
         sink = self._steps.execution.report if is_report and name != DATASET_CONFIG else self._sink
         sink.take(TaskResult(0, path, 0, part.size, 0, part.records, part.check, folder=name, uploaded=uploaded))
         self._records[name] = part.records
         self._published[name] = part
         self._delivery.bytes += 0 if is_report else part.size
+
+    def _omits_if_empty(self, name: str) -> bool:
+        """Whether a file's Hive partition would be left as the only trace of a value whose rows were all removed."""
+        return bool(self.job.filters) and bool(columns_in(os.fsencode(name).split(b"/")[:-1]))
+
+    def _drop_omitted_names(self) -> None:
+        """Forgets the omitted files. If no other is left, writes one empty file, so that the output can be read."""
+        has_names = bool(self.names)
+        self.names = [name for name in self.names if name in self._published]
+        if has_names and not self.names:
+            self.names = [names.part_name(0, self.job.form, self.compressions[0])]
+            self._write_empty(0)
 
     def finish(self) -> int:
         """Writes the reports and the output files of empty inputs. Returns the number of output files."""
@@ -302,6 +317,8 @@ class Output:
         for number, name in enumerate(self.names):
             if name not in self._records:
                 self._write_empty(number)
+        if not self.is_single:
+            self._drop_omitted_names()
         self._delivery.records = sum(self._records[name] for name in self.names)
         if not self.job.mark and _REMOVED not in self._records:
             self._write_report(_REMOVED, [])

@@ -414,7 +414,7 @@ class TableWriter:
         write: Callable[[Any], object],
         layout: Layout,
         job: CorpusJob,
-        folder: bytes | None = None,
+        folder: bytes,
         *,
         is_piece: bool = False,
     ) -> None:

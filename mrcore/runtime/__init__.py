@@ -4,7 +4,8 @@ Start with ``driver``, which runs a job's stages and commits its results, and ``
 
 - Control and reporting: ``handle``, ``job_control``, ``display``, ``notebook_prints``.
 - Results: ``results``, ``counters``, ``skipped``, ``cache``.
-- Resuming: ``identity``, ``step_numbers``, ``earlier_run``, ``reuse``, ``finished``, ``pending_commit``.
+- Resuming: ``identity``, ``concealed_paths``, ``step_numbers``, ``earlier_run``, ``reuse``, ``finished``,
+  ``pending_commit``.
 - Keeping a failed job's work: ``finished_tasks``, ``kept_work``.
 - Inputs: ``spooled_inputs``, ``consumed_input``, :mod:`mrcore.runtime.schema_mismatch`.
 - Memory: ``program_memory`` divides it among concurrent jobs.

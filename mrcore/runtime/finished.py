@@ -102,6 +102,7 @@ def _find_finished_output(sink: Sink, identity: Callable[[], Identity], graph: S
     parts = sink.find_finished()
     if sink.path is None or parts is None:
         return None
+    from mrcore.runtime.concealed_paths import with_revealed_paths
     from mrcore.runtime.identity import (
         changed_code,
         check_not_narrower,
@@ -116,8 +117,8 @@ def _find_finished_output(sink: Sink, identity: Callable[[], Identity], graph: S
     if recorded is None:
         raise cannot_resume(sink.path, "it is complete, but has no record of its inputs", sink.spelling.overwrite)
     check_not_narrower(recorded, graph, sink.path)
-    recorded = _without_split_size(recorded)
     current = _without_split_size(identity())
+    recorded = with_revealed_paths(_without_split_size(recorded), current, graph)
     old_version = upgraded_from(recorded, current)
     # After an upgrade the output may be replaced, so everything must match except the code and input files that are now
     # skipped.

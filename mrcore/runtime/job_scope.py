@@ -680,11 +680,13 @@ class JobScope:
         """Returns the content of the identity file for a finished output, or None if the job is not resumable."""
         if self._identity is None:
             return None
+        from mrcore.runtime.concealed_paths import with_concealed_paths
         from mrcore.runtime.identity import seal_identity
 
         identity = msgspec.structs.replace(
             self._identity, slots=0, passes={}, pass_starts={}, without_skips=(), fused_filters={}
         )
+        identity = with_concealed_paths(identity, self._graph)
         return seal_identity(msgspec.structs.replace(identity, counters=dict(counters)))
 
     def done(self, counters: Mapping[str, int], translation: Mapping[str, int] | None = None) -> None:

@@ -38,7 +38,7 @@ def removals():
 
 
 def parts(folder="out"):
-    return sorted([name for name in contents(folder) if name[0] not in "._"])
+    return sorted([name for name in contents(folder) if not name.startswith((".", "_", "report/"))])
 
 
 @pytest.mark.parametrize("form", ["jsonl", "parquet"])
@@ -144,3 +144,13 @@ def test_the_earlier_values_of_a_repeated_key_are_not_copied(shuffles):
     written = b"".join([contents("out")[name] for name in parts()]).decode().replace(" ", "").splitlines()
     expected = [f'{{"é":1,"page":{{"body":"{MASKED}"}},"n":1.10}}', f'{{"page":{{"body":"{"x" * 2000}"}}}}', lines[2]]
     assert sorted(written) == sorted(expected * 600)
+
+
+@pytest.mark.parametrize("form", ["jsonl", "parquet"])
+def test_a_partition_whose_rows_are_all_removed_leaves_no_directory(form):
+    getattr(documents(customer=["ann", "bob"], text=["a", "b"]), f"write_{form}")("in", partition_by="customer")
+    docs = mr.read_files("in")
+    result = docs.where(mr.col("customer") != "ann").write_like("out", executor=INLINE)
+    assert parts() == [f"customer=bob/part-00000.{form}"] and len(result.outputs) == 1
+    docs.where(mr.col("text") == "c").write_like("none", executor=INLINE)
+    assert parts("none") == [f"part-00000.{form}"] and mr.read_files("none").collect(INLINE) == []

@@ -501,13 +501,16 @@ class CorpusMethods:
 
         JSON lines are copied byte for byte, and fields other than the text are checked only for their structure.
         However, a missing final LF is added, and blank lines and a byte order mark are dropped. UTF-16 files and JSON
-        arrays are converted to JSON lines in UTF-8.
+        arrays are converted to JSON lines in UTF-8. With ``duplicates="last"``, the earlier values of a field that a
+        step changes become spaces.
 
         Parquet and Arrow files keep their schema and codec, and need the ``arrow`` extra. The exceptions are INT96
-        timestamps, which become microsecond timestamps, and INTERVAL values, which become plain bytes.
+        timestamps, which become microsecond timestamps, and INTERVAL values, which become plain bytes. A dictionary or
+        categorical column keeps only the values that the output's rows have, unless it is ordered, like an enum, and no
+        step changes it.
 
-        An output file is written even if all of its records were removed. If mrcore cannot write the input's
-        compression format, it uses zstd.
+        An output file is written even if all of its records were removed, unless it is in a Hive partition. If mrcore
+        cannot write the input's compression format, it uses zstd.
 
         Each output file keeps its path relative to the input directory, or to the part of a glob pattern before the
         wildcards. A file that you name directly keeps its base name. It is an error if two outputs would get the same
