@@ -183,6 +183,9 @@ def _run_job_once(
     """
     clock = Clock()
     slots = None if earlier is None or earlier.identity is None else earlier.identity.slots
+    given_options = options
+    if earlier is not None:
+        options = earlier.with_its_split(options)
     with PausedGC():
         sizing = size_graph(graph, options, snapshots, slots)
     if any(sink is not None for sink in (*sinks, skipped_sink)):
@@ -198,7 +201,8 @@ def _run_job_once(
 
         return identity_of(graph, options, sizing.inputs, LEGACY if sizing.is_legacy else sizing.slots)
 
-    if earlier is not None and earlier.has_failed and not earlier.decide_after_failure(group, identity):
+    if earlier is not None and earlier.has_failed and not earlier.decide_after_failure(group, identity, graph):
+        options = given_options
         with PausedGC():  # plan for this run's workers, not for those of the failed run
             sizing = size_graph(graph, options, snapshots)
     # If an earlier run has completed the same job, reuse its output.

@@ -35,6 +35,7 @@ from mrcore.plan.physical.describe import describe
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.scans import Earlier, Files, MaterializedRows, Rows, Stored, Text
 from mrcore.storage.filesystem.sealed import HEAD_SIZE, read_sealed, seal, write_sealed
+from mrcore.storage.inputs import standard_input
 from mrcore.storage.inputs.mapped import shown_name
 from mrcore.storage.outputs.partfile import file_check
 from mrcore.version import __version__
@@ -87,6 +88,14 @@ class PartitionState(msgspec.Struct, frozen=True, array_like=True, gc=False):
     end: int
 
 
+class Invocation(msgspec.Struct, frozen=True):
+    """How a run was started. It tells whether an input has changed, or its name has come to mean another file."""
+
+    directory: bytes  # the real path of the working directory
+    stdin_path: bytes  # the real path of the file on standard input; empty unless the job reads such a file
+    memory: int | None  # the option, in bytes
+
+
 class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     """The description of a job and its inputs, against which a resuming run is checked."""
 
@@ -104,6 +113,7 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     # The offset ranges of each message source; only in unfinished output, and not compared.
     messages: tuple[SourceRanges, ...] = ()
     is_widened: bool = False  # the job failed with types inferred from a sample, and reran with types from all rows
+    invocation: Invocation | None = None  # only in unfinished output, and absent from mrcore 0.13.0 or older
     # The remaining fields are only in unfinished output, and are by stage index.
     passes: dict[int, tuple[str, ...]] = {}  # for each step of a corpus chain, a digest of the chain up to it
     # For each step of that chain that has begun, and then for its end, how many scheduler steps had run before it.
@@ -151,8 +161,22 @@ def identity_of(graph: StageGraph, options: Options, inputs: Sequence[Input], sl
         slots=slots,
         partitions=partitions,
         is_widened=is_widened,
+        invocation=Invocation(_working_directory(), redirected_file(inputs), options.memory),
         passes=passes,
     )
+
+
+def _working_directory() -> bytes:
+    try:
+        return os.getcwdb()
+    except OSError:  # it was removed, which a job with absolute paths does not notice
+        return b""
+
+
+def redirected_file(inputs: Sequence[Input]) -> bytes:
+    """Returns the real path of the input that is redirected to standard input; empty if there is none."""
+    stdin_path = standard_input.proc_path()
+    return os.path.realpath(stdin_path) if any(source.path == stdin_path for source in inputs) else b""
 
 
 def check_not_narrower(old: Identity, graph: StageGraph, path: bytes) -> None:
@@ -310,8 +334,8 @@ def difference(old: Identity, new: Identity) -> str | None:
             )
             for identity in (old, new)
         ]
-    change = _changed_job(old.job, new.job) or _changed_inputs(old.inputs, new.inputs)
-    return change or _changed_partitions(old.partitions, new.partitions)
+    change = _changed_job(old.job, new.job) or changed_inputs(old.inputs, new.inputs)
+    return change or changed_partitions(old.partitions, new.partitions)
 
 
 def difference_of_unfinished(old: Identity, new: Identity) -> str | None:
@@ -438,7 +462,7 @@ def _format_option_value(name: str, value: Any) -> str:
     return text if len(text) <= VALUE_CHARS else f"{text[: VALUE_CHARS - 1]}…"
 
 
-def _changed_inputs(old: tuple[InputState, ...], new: tuple[InputState, ...]) -> str | None:
+def changed_inputs(old: tuple[InputState, ...], new: tuple[InputState, ...]) -> str | None:
     """Describes the first input that is a pipe or was changed, added, removed or moved; None if there is none."""
     for state in (*new, *old):
         if state.size == STREAM:
@@ -452,6 +476,10 @@ def _changed_inputs(old: tuple[InputState, ...], new: tuple[InputState, ...]) ->
             if old_state != new_state:
                 return f"input changed: {shown(new_state.path)}: {_describe_input_change(old_state, new_state)}"
         elif new_state.path not in old_paths:
+            is_same_file = new_state.inode and msgspec.structs.replace(old_state, path=new_state.path) == new_state
+            if is_same_file and os.path.basename(old_state.path) == os.path.basename(new_state.path):
+                # Results, skipped records and users' functions may hold the path, so two spellings must not mix.
+                return f"input is named {shown(new_state.path)}, was {shown(old_state.path)}"
             return f"input was added: {shown(new_state.path)}"
         elif old_state.path not in new_paths:
             return f"input was removed: {shown(old_state.path)}"
@@ -462,7 +490,7 @@ def _changed_inputs(old: tuple[InputState, ...], new: tuple[InputState, ...]) ->
     return f"input was removed: {shown(old[len(new)].path)}"
 
 
-def _changed_partitions(old: tuple[PartitionState, ...], new: tuple[PartitionState, ...]) -> str | None:
+def changed_partitions(old: tuple[PartitionState, ...], new: tuple[PartitionState, ...]) -> str | None:
     """Describes the first message partition whose log ID or offsets changed, or returns None if all are equal."""
     for old_state, new_state in zip(old, new, strict=False):
         prefix = f"input changed: {shown(new_state.url)}"
@@ -510,8 +538,8 @@ def write_identity(path: bytes, identity: Identity) -> None:
 
 
 def seal_identity(identity: Identity) -> bytes:
-    """Returns the bytes of the file that :func:`write_identity` writes."""
-    return seal(_encode(identity))
+    """Returns the bytes of a finished output's identity file, which says nothing of where the job was started."""
+    return seal(_encode(msgspec.structs.replace(identity, invocation=None)))
 
 
 def _encode(identity: Identity) -> bytes:

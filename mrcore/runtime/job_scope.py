@@ -781,7 +781,7 @@ class JobScope:
                 sink.mark_failed(has_failed=True, job_id=self.id)
             self._kept_fields = history_fields(self, sinks, self._options.cluster)
         sinks.keep(begun=self._has_run)
-        advice = describe_kept(self, sinks, self._options.cluster, self._finished_tasks.count)
+        advice = describe_kept(self, sinks, self._options.cluster, self._finished_tasks.count, self._inputs)
         if isinstance(error, MrcoreError):
             error._kept_work = advice
         else:

@@ -4,6 +4,8 @@ import argparse
 import json
 import os
 import re
+import shlex
+import shutil
 from pathlib import Path
 
 import pytest
@@ -29,6 +31,14 @@ def pair(line):
 
 def job(paths):
     return mr.read_text(paths).map(pair)
+"""
+JOIN = """
+import os
+import mrcore as mr
+
+def job(paths):
+    joined = mr.read_csv(paths[0]).join(mr.read_csv(paths[1]), on="k").group_by("text").agg(n=mr.col("n").sum())
+    return joined.map(lambda row: (row["n"], 1 // (not os.path.exists("fault"))))
 """
 RUN = "run", "job.py:job", "in", "--split", "file", "-j", "1", "--max-attempts", "1", "-o", "out/"
 KEPT = "the finished tasks are kept (3 tasks, "
@@ -87,20 +97,19 @@ def test_a_run_without_resume_starts_over_with_a_note(shell, folder, options):
 
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize(
-    ("change", "options", "reason", "expected"),
+    ("change", "reason", "expected"),
     [
-        (lambda folder: (folder / "in/0").write_text("0\n4\n"), (), "input changed: in/0", "04123"),
-        (lambda folder: (folder / "in/1").unlink(), (), "input was removed: in/1", "023"),
-        (lambda folder: None, ("--split", "1M"), "--split is", "0123"),
-        (lambda folder: (folder / "out/_work/identity").write_text("?"), (), "cannot be read", "0123"),
-        (lambda folder: (folder / "out").chmod(0o777), (), "(chmod go-w out)", "0123"),
+        (lambda folder: (folder / "in/0").write_text("0\n4\n"), "input changed: in/0", "04123"),
+        (lambda folder: (folder / "in/1").unlink(), "input was removed: in/1", "023"),
+        (lambda folder: (folder / "in/3").rename(folder / "bad"), "input was removed: in/3", "012"),
+        (lambda folder: (folder / "out/_work/identity").write_text("?"), "cannot be read", "0123"),
     ],
-    ids=["grown", "removed", "option", "corrupt", "shared"],
+    ids=["grown", "removed", "moved", "corrupt"],
 )
-def test_a_resume_that_cannot_use_the_work_starts_over_with_a_note(shell, folder, change, options, reason, expected):
+def test_a_resume_that_cannot_use_the_work_starts_over_with_a_note(shell, folder, change, reason, expected):
     fail_and_repair(shell)
     change(folder)
-    done = shell.run(*RUN, "--resume", *options)
+    done = shell.run(*RUN, "--resume")
     assert re.fullmatch(
         f"mrcore: note: out: the job starts over, without the work of the failed run: .*{re.escape(reason)}.*\n",
         done.err.decode(),
@@ -108,11 +117,91 @@ def test_a_resume_that_cannot_use_the_work_starts_over_with_a_note(shell, folder
     assert (done.status, calls(folder)) == (0, expected)
 
 
+def test_a_slip_in_the_command_is_refused_and_the_work_stays(shell, folder):
+    fail_and_repair(shell, "-R", "1")
+    (folder / "link").symlink_to("in")
+    shutil.copytree(folder / "in", folder / "copy/in")
+    right = shlex.join([*RUN, "--resume", "-R", "1"])
+    slips = {
+        right.replace(" in ", " ./in/ "): "input is named ./in/0, was in/0",
+        right.replace(" in ", f" {folder}/in "): f"input is named {folder}/in/0, was in/0",
+        right.replace(" in ", " link/ "): "input is named link/0, was in/0",
+        right.replace(" in ", " in/0 in/1 "): "input was removed: in/2",
+        right.replace(" in ", " in job.py "): "input was added: job.py",
+        right.replace(" in ", " copy/in "): "input was added: copy/in/0",
+        right.replace(" in ", " "): "it is a pipe",
+        right.replace("--split file", "--split 1M"): "--split is",
+        right.removesuffix(" -R 1"): "--reducers is not given, was 1",
+    }
+    for command, cause in slips.items():
+        assert shell.sh(f"mrcore {command}").failed(4, cause, "is kept: undo the change, or start over with"), command
+    elsewhere = right.replace("job.py", "../job.py").replace("out/", "../out/")
+    assert shell.sh(f"cd copy; mrcore {elsewhere}").failed(4, f"in the directory {folder}")
+    (folder / "out").chmod(0o777)
+    assert shell.sh(f"mrcore {right}").failed(4, "(chmod go-w out)")
+    assert shell.sh(f"chmod go-w out; mrcore {right}").status == 0
+    assert (calls(folder), output(folder)) == ("3", ALL_LINES)
+    assert os.fsencode(folder) not in (folder / "out/_identity").read_bytes()
+
+
+def test_an_omitted_split_size_is_that_of_the_earlier_run(shell, folder):
+    shell.write("in/0", b"0\n" * 10_000)
+    words = "run", "job.py:job", "in", "-j", "1", "--max-attempts", "1", "-o", "out/", "--resume"
+    assert has_failed(shell.run(*words, "--split", "4KiB"), "the finished tasks are kept")
+    (folder / "fault").unlink()
+    shell.write("calls", b"")
+    assert shell.run(*words).status == 0
+    assert len(calls(folder)) < 4096 and output(folder) == b"0\t1\n" * 9_999 + ALL_LINES
+
+
+@pytest.mark.parametrize("is_edited", [False, True])
+def test_a_job_on_standard_input_needs_its_redirection(shell, folder, is_edited):
+    shell.write("my data", b"0\n" * 10_000 + b"3\n")
+    command = "mrcore run job.py:job -o out/ -j 1 --split 4KiB --max-attempts 1 --resume"
+    printed = re.search("continue with `(.*)`", shell.sh(f"{command} < 'my data'").err.decode())[1]
+    (folder / "fault").unlink()
+    shell.write("calls", b"")
+    for slip in (command, f"true | {command}", f"{command} < calls"):
+        assert shell.sh(slip).failed(4, f"repeat the failed command with < '{folder}/my data'")
+        assert os.listdir(folder / "out") == ["_work"]
+    if is_edited:
+        assert shell.sh("sed -i s/3/4/ 'my data'").status == 0
+    assert shell.sh(printed).status == 0
+    assert output(folder).count(b"\n") == 10_001 and (len(calls(folder)) == 10_001) == is_edited
+
+
+def test_an_omitted_option_of_a_command_is_refused(shell):
+    shell.write("words", b"".join([b"%x\n" % (number * 2654435761) for number in range(100_000)]))
+    command = "wordcount", "words", "--split", "64K", "-j", "1", "-o", "out/", "--resume"
+    assert shell.run(*command, "--lower", "--tmp-limit", "600K").failed(5, "the finished tasks are kept")
+    assert shell.run(*command).failed(4, "--lower is not given, was given")
+    assert b"resuming" in shell.run(*command, "--lower").err
+
+
+def test_a_data_file_may_be_edited_but_not_left_out(shell, folder):
+    shell.write("list", b"old")
+    fail_and_repair(shell, "--file", "list")
+    assert shell.run(*RUN, "--resume").failed(4, "the data file list")
+    shell.write("list", b"new")
+    assert shell.run(*RUN, "--resume", "--file", "list").status == 0 and calls(folder) == "0123"
+
+
+def test_an_omitted_memory_limit_that_changes_a_join_is_refused(shell, folder):
+    shell.write("left.csv", b"k,n\n" + b"".join([b"%d,1\n" % number for number in range(10)]))
+    shell.write("right.csv", b"k,text\n" + b"".join([b"%d,%01000d!\n" % (number, 0) for number in range(12_000)]))
+    shell.write("join.py", JOIN.encode())
+    command = "run", "join.py:job", "left.csv", "right.csv", "-j", "1", "--max-attempts", "1", "-o", "out/", "--resume"
+    assert has_failed(shell.run(*command, "--memory", "128MiB"), "the finished tasks are kept")
+    (folder / "fault").unlink()
+    assert shell.run(*command).failed(4, "add --memory 128MiB again")
+    assert shell.run(*command, "--memory", "128MiB").status == 0
+
+
 def test_a_lower_skip_limit_is_a_change(shell, folder):
     shell.write("in/3", b"3\n3\n3\n")
     assert has_failed(shell.run(*RUN, "--resume", "--skip-bad", "2"), KEPT)
     (folder / "fault").unlink()
-    assert b"--skip-bad is 1, was 2" in shell.run(*RUN, "--resume", "--skip-bad", "1").err
+    assert shell.run(*RUN, "--resume", "--skip-bad", "1").failed(4, "--skip-bad is 1, was 2")
 
 
 def test_a_second_failure_keeps_the_work_of_the_first_run(shell, folder):
@@ -196,6 +285,48 @@ def test_changed_input_starts_over(folder, place, capsys):
     (folder / "in/3").write_text("7\n8\n")
     assert list(write(folder, path, resume=True).read()) == [b"0", b"1", b"2", b"7", b"8"]
     assert "without the work of the failed run: input changed" in capsys.readouterr().err
+
+
+def test_a_respelled_input_is_refused_in_python(folder, place, monkeypatch):
+    path, _ = place
+    with pytest.raises(mr.UserCodeError):
+        write(folder, path, resume=True)
+    (folder / "fault").unlink()
+    monkeypatch.chdir(folder)
+    with pytest.raises(
+        mr.OutputExistsError, match=r"input is named in/0, was .* overwrite=True instead of resume=True"
+    ):
+        write(Path(), path, resume=True)
+    assert list(write(folder, path, resume=True).read()) == [b"0", b"1", b"2", b"3"]
+    assert calls(folder) == "0123"
+
+
+def test_a_program_may_be_corrected_by_adding_a_step(folder, place):
+    path, _ = place
+    options = {"resume": True, "split": "file", "executor": mr.Local(1, max_attempts=1, tmp=folder)}
+    lines = mr.read_text(folder / "in")
+    with pytest.raises(mr.UserCodeError, match="the finished tasks are kept"):
+        lines.map(lambda line: b"%d" % (6 // (3 - int(line)))).write_text(path, **options)
+    corrected = lines.filter(lambda line: line != b"3").map(lambda line: b"%d" % (6 // (3 - int(line))))
+    assert list(corrected.write_text(path, **options).read()) == [b"2", b"3", b"6"]
+
+
+@pytest.mark.parametrize("place", ["store"], indirect=True)
+def test_an_object_may_be_deleted_but_not_left_out(folder, place):
+    path, _ = place
+    shutil.copytree(folder / "in", folder / "bucket/in")
+    options = {"resume": True, "split": "file", "executor": mr.Local(1, max_attempts=1, tmp=folder)}
+
+    def divide(count):
+        lines = mr.read_text([f"kept://bucket/in/{number}" for number in range(count)])
+        return lines.map(lambda line: b"%d" % (6 // (3 - int(line)))).write_text(path, **options)
+
+    with pytest.raises(mr.UserCodeError, match="the finished tasks are kept"):
+        divide(4)
+    with pytest.raises(mr.OutputExistsError, match="input was removed: kept://bucket/in/3"):
+        divide(3)
+    (folder / "bucket/in/3").unlink()
+    assert list(divide(3).read()) == [b"2", b"3", b"6"]
 
 
 def test_a_resumed_job_that_is_interrupted_is_no_longer_a_failed_one(folder, place, monkeypatch):
