@@ -7,15 +7,13 @@ import os
 from functools import partial
 
 from mrcore.base.urls import is_url
-from mrcore.cli.arguments.encoding_options import decoding_in
-from mrcore.cli.arguments.input_options import input_paths
 from mrcore.cli.arguments.options import check_input_and_output, options_of, resolve_dash_output
 from mrcore.cli.arguments.output_options import escape_formulas_in
 from mrcore.cli.arguments.server_options import names_server
 from mrcore.cli.printing.output import check_open, write_note, write_out
 from mrcore.errors import UsageError, shown
 from mrcore.formats.registry import COLUMNAR
-from mrcore.plan.nodes import Apply, Collect, End, Node, Scan, Size, Sort
+from mrcore.plan.nodes import Apply, Collect, End, Node, Size, Sort
 from mrcore.plan.options import check_reducers
 from mrcore.runtime.sinks.names import parts_sink, single_sink, target_of
 from mrcore.runtime.sinks.needs import with_needs_of
@@ -31,7 +29,6 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import Sink
     from mrcore.runtime.sinks.names import Target
 
-_TEXT_OPTIONS = {"--encoding", "--errors"}  # CSV options that also apply to plain text
 _KEY_COLUMNS = {"wordcount": "word", "top": "word", "ngrams": "ngram"}
 
 
@@ -41,23 +38,9 @@ def text_of(arguments: argparse.Namespace) -> Node:
         from mrcore.cli.servers.datasets import text_of_topics
 
         return text_of_topics(arguments)
+    from mrcore.cli.arguments.row_options import text_of_files
+
     return text_of_files(arguments)
-
-
-def text_of_files(arguments: argparse.Namespace) -> Scan:
-    """Returns the plan node that reads text from the input files: their lines, or the column ``--field``."""
-    from mrcore.cli.arguments.row_options import column_of, csv_options_in
-
-    if arguments.field is not None:
-        return column_of(arguments)
-    if arguments.format or {*csv_options_in(arguments)} - _TEXT_OPTIONS or arguments.duplicates != "error":
-        raise UsageError(
-            "--format, --duplicates and the CSV options read the input as a table, so they require a text column: "
-            "add --field COLUMN"
-        )
-    paths = input_paths(arguments, is_table=False)
-    paths.decoding = decoding_in(arguments)
-    return Scan(paths, raw=arguments.compression == "none")
 
 
 def key_column_of(arguments: argparse.Namespace) -> str | None:
