@@ -20,10 +20,9 @@ _SEPARATORS = re.compile(r"[ \t\r:,]*")
 
 def erase_earlier_values(lines: memoryview, field: str) -> None:
     """Overwrites each member that is or contains ``field``, if its object has the same key again later."""
-    keys = {
-        json.dumps(key, ensure_ascii=is_escaped).encode() for key in field.split(".") for is_escaped in (True, False)
-    }
-    keys.add(json.dumps(field, ensure_ascii=False).encode())
+    names = [field, *field.split(".")]
+    spellings = [json.dumps(name, ensure_ascii=is_escaped).encode() for name in names for is_escaped in (True, False)]
+    keys = dict.fromkeys(spellings)
     offset = 0
     for line in bytes(lines).split(b"\n"):
         if any(line.count(key) > 1 for key in keys):

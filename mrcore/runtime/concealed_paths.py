@@ -33,7 +33,7 @@ def with_concealed_paths(identity: Identity, graph: StageGraph) -> Identity:
 def with_revealed_paths(recorded: Identity, current: Identity, graph: StageGraph) -> Identity:
     """Returns a finished output's identity with the original of each digest that an input of ``current`` matches."""
     conceal = _digest if _reads_whole_files(graph) else _concealed_partition
-    components = {component for state in current.inputs for component in state.path.split(b"/")}
+    components = dict.fromkeys(component for state in current.inputs for component in state.path.split(b"/"))
     originals = {conceal(component): component for component in components}
     return _with_components(recorded, lambda component: originals.get(component, component))
 

@@ -40,7 +40,7 @@ ORDERS = {
         "progress/",
         "consumed_input counters display identity job_control notebook_prints results skipped step_numbers",
         "sinks/",
-        "earlier_run finished finished_tasks job_scope kept_work reuse",
+        "concealed_paths earlier_run finished finished_tasks job_scope kept_work reports reuse",
         "stages/",
         "*",
     ),
