@@ -84,7 +84,7 @@ def test_files_are_the_same_whichever_job_makes_them(tmp, tmp_path, words, execu
     cached = step(words).cache()
     plain = step(words)
     write = cached.write_text if step(words) == words else cached.write_tsv
-    outputs = [write(tmp_path / str(number), reducers=number + 1, executor=executor) for number in range(2)]
+    outputs = [write(tmp_path / str(number), reducers=2, executor=executor) for number in range(2)]
     texts = [[Path(path).read_bytes() for path in output.outputs] for output in outputs]
     assert texts[0] == texts[1]
     assert cached.collect(executor) == plain.collect(executor) == list(outputs[1].read())

@@ -68,6 +68,9 @@ def mine(line):
     return line, 1
 
 
+MAPPED = mr.read_text([]).map(mine).plan
+
+
 @pytest.mark.parametrize(
     "job",
     [
@@ -75,12 +78,12 @@ def mine(line):
         counts((), KeyExtraction("regex:\\w+", n_max=3), top=9),
         index((), counts=True),
         distinct(()),
-        mr.read_text([]).map(mine).plan,
+        MAPPED,
     ],
     ids=["counts", "top", "index", "distinct", "functions"],
 )
 def test_an_identity_survives_a_round_trip(job, files, path):
-    now = identity(job, files, None if job == distinct(()) else 4, split=1 << 20)
+    now = identity(job, files, None if job in (distinct(()), MAPPED) else 4, split=1 << 20)
     write_identity(path, now)
     assert read_identity(path) == now
     assert difference(read_identity(path), now) is changed_code(read_identity(path), now) is None

@@ -80,7 +80,7 @@ class FormulaEscaper:
         return b"'".join([text[start:stop] for start, stop in itertools.pairwise([0, *offsets, end])])
 
 
-def escape_name(name: str, *, is_strict: bool = True) -> str:
+def escape_name(name: str, *, is_strict: bool) -> str:
     """Returns a column name with a leading apostrophe if a spreadsheet would run it as a formula."""
     from mrcore.formats.csv.csv_header import encode_row
 

@@ -87,6 +87,7 @@ class Target(NamedTuple):
         if self.extension in _BINARY_FORMATS or (self.extension in _OTHER_FORMATS and form not in ("", "text")):
             if self.extension in _SPREADSHEETS and form in ("csv", "tabs", "tsv"):
                 remedy += ", which spreadsheets open"
+            remedy += _directory_advice(self.spelling)
             raise UsageError(
                 f"cannot write the result as a {self.extension.decode()} file: {shown(self.path)}: {remedy}"
             )
@@ -124,6 +125,11 @@ class Target(NamedTuple):
         if not escape_formulas and not self.compression:
             return None
         return TextOptions(form if escape_formulas else "", self.compression)
+
+
+def _directory_advice(spelling: Spelling | None) -> str:
+    """Returns the remedy for a directory whose name only looks like a file's, such as ``sales.db``, or nothing."""
+    return "; for a directory, end the name with /" if spelling is not None and spelling.single else ""
 
 
 def _title_of(form: str) -> str:
@@ -238,6 +244,6 @@ def compression_of(path: bytes, spelling: Spelling | None = None) -> str:
         alternative = (
             "" if spelling is None else f", or write it uncompressed with {spelling.compression.format('none')}"
         )
-        remedy = f"end the name in .gz, .zst, .bz2, .xz or .lz4{alternative}"
+        remedy = f"end the name in .gz, .zst, .bz2, .xz or .lz4{alternative}{_directory_advice(spelling)}"
         raise UsageError(f"cannot write {extension.decode()} files: {shown(path)}: {remedy}")
     return _COMPRESSED.get(extension, "")

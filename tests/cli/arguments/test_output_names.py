@@ -195,3 +195,17 @@ def test_formulas_in_a_single_table_are_escaped_unless_exact_bytes_are_asked_for
     assert shell.run(*words.split(), "in.csv", "-j0", "-o", "exact.csv", "--no-escape-formulas").err == b""
     exact = (shell.folder / "exact.csv").read_bytes()
     assert b"\n=A1" in exact and (shell.folder / "safe.csv").read_bytes() == exact.replace(b"=", b"'=")
+
+
+@pytest.mark.parametrize("words", ["sort -o", "grep = --output"])
+def test_lines_are_unchanged_under_a_text_name_and_refused_under_a_binary_one(shell, words):
+    shell.write("in.txt", b"=A1\n")
+    assert shell.run(*words.split(), "out.csv", "in.txt").err == b""
+    assert (shell.folder / "out.csv").read_bytes() == b"=A1\n"
+    for name in ("out.parquet", "out.XLSX"):
+        assert shell.run(*words.split(), name, "in.txt").failed(2, name, "name it *.txt")
+
+
+def test_copied_records_are_refused_under_the_name_of_a_format_that_is_never_written(shell):
+    shell.write("in.jsonl", b'{"text": "a"}\n')
+    assert shell.run("dedup", "-o", "out.xlsx", "in.jsonl").failed(2, "out.xlsx", "extension of the input")

@@ -8,7 +8,9 @@ values. An aspect that depends on the version of a library ends with that versio
 """
 
 import faulthandler
+import functools
 import hashlib
+import inspect
 import json
 import lzma
 import os
@@ -203,7 +205,16 @@ def show_schema(schema):
     return ", ".join(f"{field.name} {field.type}{'' if field.nullable else ' not null'}" for field in schema)
 
 
+def write_exact_cells():
+    """Makes the default that of the releases up to 0.13.0, so that the content of a single CSV file is compared."""
+    for name in ("write_csv", "write_tsv", "write_files", "run"):
+        method = getattr(mr.Dataset, name, None)
+        if method is not None and "escape_formulas" in inspect.signature(method).parameters:
+            setattr(mr.Dataset, name, functools.partialmethod(method, escape_formulas=False))
+
+
 def main():
+    write_exact_cells()
     for program in json.loads(Path(sys.argv[1]).read_text()):
         faulthandler.dump_traceback_later(SECONDS_MAX, exit=True)
         print(json.dumps(answer_of(program)), flush=True)

@@ -134,4 +134,16 @@ DELIBERATE = [
         earlier="^UsageError$",
         today="^None$",
     ),
+    Change(
+        "a name that ends in .arrow or .lz4 is one file, and was a directory",
+        example="outputs-4",
+        program=r"write_files\('out/result\.(arrow|jsonl\.lz4)'",
+        aspect=r"^(files|outputs|counter bytes_out.*)$|result\.(arrow|jsonl\.lz4)",
+    ),
+    Change(
+        "reducers= divides the rows of a plan that does not end in a shuffle, where it was ignored",
+        example="pushdown-7",
+        program=r"\.(limit|head|slice|with_row_index|top_k|union|cache)\(.*reducers=",
+        aspect=r"^(files|outputs|counter bytes_out.*)$|result/part-|_manifest\.json \.(parts|job\.reducers)",
+    ),
 ]
