@@ -50,10 +50,11 @@ def test_each_file_keeps_its_name_and_compression(shell, here):
     (here / "in/k=1").mkdir(parents=True)
     one = b'{"text":"a"}\n'
     two = b'{"text":"b"}\n'
+    three = b'{"text":"c"}\n'
     files = {
         "a.json.gz": gzip.compress(one),
         "b.jsonl": b"",
-        "k=1/\udcff.jsonl.xz": lzma.compress(one),
+        "k=1/\udcff.jsonl.xz": lzma.compress(three),
         "d.jsonl.bz2": bz2.compress(one),
     }
     for name, data in {**files, "e.jsonl.deflate": zlib.compress(two)}.items():
@@ -61,12 +62,10 @@ def test_each_file_keeps_its_name_and_compression(shell, here):
     assert b"cannot write deflate" in shell.run("dedup", "--by", "k", "-o", "out", "in").err
     out = contents("out")
     assert {name for name in out if not name.startswith((".", "_", "report/"))} == {*files, "e.jsonl.zst"}
-    assert (
-        gzip.decompress(out["a.json.gz"]) == one
-        and lzma.decompress(out["k=1/\udcff.jsonl.xz"]) == out["b.jsonl"] == b""
-    )
+    assert gzip.decompress(out["a.json.gz"]) == one and lzma.decompress(out["k=1/\udcff.jsonl.xz"]) == three
+    assert bz2.decompress(out["d.jsonl.bz2"]) == out["b.jsonl"] == b""
     assert [(group["value"], group["input"]["documents"]) for group in report("out")["groups"]] == [(1, 1), (None, 3)]
-    assert shell.run("dedup", "out").out == one + two and shell.run("inspect", "out").status == 0
+    assert shell.run("dedup", "out").out == one + two + three and shell.run("inspect", "out").status == 0
     assert json.loads(out["_manifest.json"])["version"] == 6
     assert json.loads(shell.run("dedup", "--by", "k", "--resume", "--json", "-o", "out", "in").out)["was_complete"]
     shell.write("out/mine.txt", b"mine")
