@@ -277,3 +277,11 @@ def test_other_readers_count_each_row_once_beside_staged_parts(proxied, server, 
         os.makedirs((proxied.folder / "copy" / name).parent, exist_ok=True)
         proxied.write(f"copy/{name}", content)
     assert python(proxied, OTHER_READERS).split() == ["3000"] * 3
+
+
+@on_minio
+def test_a_single_object_follows_its_name_and_has_its_formulas_escaped(sh, server):
+    sh.write("cells.csv", b"k\n=A1\n@ann\n")
+    assert b"escaped 1 cell " in sh.run("convert", "cells.csv", "-o", f"{server.url}/one/out.tsv").err
+    assert sh.run("convert", "cells.csv", "-o", f"{server.url}/one/out.xlsx").failed(2, "name it *.csv")
+    assert stored(server, "one") == {"out.tsv": b"k\n'=A1\n@ann\n"}

@@ -13,9 +13,16 @@ from mrcore.plan.properties import is_native
 _MAP_STEPS = nodes.Where | nodes.Select | nodes.Explode | nodes.Apply | nodes.RowBatches | nodes.Sample | nodes.Tokens
 _KEEP_PARTITIONS = _MAP_STEPS | nodes.Batches | nodes.Operate | nodes.Verify | nodes.EventTime
 _SHUFFLES = (
-    nodes.Group | nodes.GroupBy | nodes.Distinct | nodes.Repartition | nodes.Order | nodes.SortLines | nodes.CoGroup
-    | nodes.Over | nodes.Keyed
-)  # fmt: skip
+    nodes.Group
+    | nodes.GroupBy
+    | nodes.Distinct
+    | nodes.Repartition
+    | nodes.Order
+    | nodes.SortLines
+    | nodes.CoGroup
+    | nodes.Over
+    | nodes.Keyed
+)
 
 
 def keep_part_counts(plan: Node) -> Node:
