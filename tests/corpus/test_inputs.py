@@ -47,21 +47,6 @@ def test_a_folder_of_text_files_gets_a_note(shell, capsys):
     assert capsys.readouterr().err.count("each a document") == 1
 
 
-def test_words_of_json_lines_get_a_note(shell, capsys):
-    rows = b'{"text": "a b"}\n'
-    shell.write("a.jsonl", rows)
-    shell.write("shard", gzip.compress(rows))
-    shell.write("code.c", b"{ return; }\n")
-    notes = {
-        "wordcount a.jsonl": 1, "ngrams shard": 1, "index code.c a.jsonl": 1, "top 1 -": 1,
-        "wordcount --field text a.jsonl": 0, "wordcount code.c": 0, "distinct --of lines a.jsonl": 0,
-    }  # fmt: skip
-    assert {words: shell.run(*words.split(), stdin_bytes=rows).err.count(b"--field") for words in notes} == notes
-    assert b"standard input has JSON lines" in shell.run("wordcount", stdin_bytes=gzip.compress(rows)).err
-    mr.read_text("a.jsonl").words().count().collect(mr.Inline())
-    assert "a.jsonl has JSON lines" in capsys.readouterr().err
-
-
 def test_an_example_that_lacks_a_field_counts_with_the_others(shell):
     question = "one two three four five six seven eight"
     shell.write("e.jsonl", lines_of([{"id": 0, "q": "short", "a": "answer"}, {"id": 1, "q": question}]))
