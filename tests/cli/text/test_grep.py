@@ -312,6 +312,7 @@ def test_a_folder_has_all_files_in_the_order_of_their_paths(grep):
     assert names("--include=*.log", "--exclude=x*", "d", "d/a.txt") == ["d/b.log"]
     assert names("--exclude=*", "--include=a.*", "d") == ["d/a.txt"]
     assert names("--exclude-dir=[^b]*t", "--exclude=[!x]*", "--include=*[D0]", "d") == ["d/b/x.log"]
+    os.remove("d/b/loop")
     assert grep("hit", "d/to-folder")[1] == b"d/to-folder/x.log:hit\n"
     assert grep("hit", "d/*.log")[1] == b"d/b.log:hit\n"
 
