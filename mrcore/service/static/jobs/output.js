@@ -42,13 +42,13 @@ function Report({ job }) {
   if (error) return html`<${Notice} tone="warn">${capital(error.message)}<//>`;
   const urlOf = (file) => address(pathOf(job, `report/${file}`));
   const columns = [
-    ["File", ({ file }) => (file === REPORT_PAGE
-      ? html`<a class="mono" href=${urlOf(file)} target="_blank" rel="noopener">${file}</a>`
-      : html`<a class="mono" href=${urlOf(file)} download>${file}</a>`)],
-    ["Content", ({ file }) => REPORT_FILES[file], "prose"],
+    ["File", ({ file }) => html`<a class="mono" href=${urlOf(file)}
+      ...${file === REPORT_PAGE ? { target: "_blank" } : { download: true }}>${file}</a>
+      <div class="small soft">${REPORT_FILES[file]}</div>`],
     ["Size", (one) => size(one.bytes), "number"],
   ];
-  return data?.path && html`<${Card} title="Report" tools=${html`<span class="soft">in <code>${data.path}</code></span>`}>
+  return data?.path && html`<${Card} title="Report"
+    tools=${html`<span class="soft">in <code>${data.path}</code></span>`}>
     ${data.files.length ? html`<${Table} label="Report" columns=${columns} rows=${data.files} />`
       : html`<${Empty} title="The report is in a remote store.">Read it there with your own credentials.<//>`}<//>`;
 }
