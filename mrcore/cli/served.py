@@ -78,10 +78,10 @@ class ServedJob:
                 start_for_native(arguments.paths, arguments.workers)
             status = perform(arguments, closed)
             if "no_match_status" in arguments and status in (0, arguments.no_match_status):
-                self._record.end("succeeded", counters={"matched": int(not status)}, **self._stamp_if_unplanned())
+                self._record.end("succeeded", "", counters={"matched": int(not status)}, **self._stamp_if_unplanned())
                 return 0
             if not status:
-                self._record.end("succeeded", **self._stamp_if_unplanned())
+                self._record.end("succeeded", "", **self._stamp_if_unplanned())
             return status
         except BaseException as error:
             self._error = error
