@@ -38,14 +38,24 @@ _UNWRITABLE = (
     b".txz", b".tzst", b".z", b".zip",
 )  # fmt: skip
 _SPREADSHEETS = (b".ods", b".xls", b".xlsb", b".xlsm", b".xlsx")
-_BINARY_FORMATS = (
-    *_SPREADSHEETS, b".avro", b".docx", b".dta", b".duckdb", b".h5", b".hdf5", b".msgpack", b".npz", b".orc", b".pdf",
+_OTHER_BINARY = (
+    b".avro", b".docx", b".dta", b".duckdb", b".h5", b".hdf5", b".msgpack", b".npz", b".orc", b".pdf",
     b".pickle", b".pkl", b".rds", b".sas7bdat", b".sav", b".sqlite", b".sqlite3", b".tfrecord",
 )  # fmt: skip
+_BINARY_FORMATS = (*_SPREADSHEETS, *_OTHER_BINARY)
 """The formats that mrcore never writes."""
-_OTHER_FORMATS = (b".db", b".htm", b".html", b".md", b".npy", b".xml", b".yaml", b".yml")
+_FORMATS_WITHOUT_TABLES = (b".db", b".htm", b".html", b".md", b".npy", b".xml", b".yaml", b".yml")
 """The formats that mrcore cannot make of rows or pairs, although lines of text or token IDs may be in them."""
-_FILE_ENDINGS = (*_FORMATS, *_COMPRESSED, *_UNWRITABLE, *_BINARY_FORMATS, *_OTHER_FORMATS, b".log", b".text", b".txt")
+_FILE_ENDINGS = (
+    *_FORMATS,
+    *_COMPRESSED,
+    *_UNWRITABLE,
+    *_BINARY_FORMATS,
+    *_FORMATS_WITHOUT_TABLES,
+    b".log",
+    b".text",
+    b".txt",
+)
 """The extensions that make an output a single file, unless it is an existing directory or ends in a slash."""
 _EXTENSIONS = {"tabs": "tsv", "text": "txt"}  # format -> its usual extension, where they differ
 
@@ -84,7 +94,9 @@ class Target(NamedTuple):
             alternative: another remedy than renaming, for a name that states a format that mrcore writes.
         """
         remedy = f"name it *.{_EXTENSIONS.get(form, form)}" if form else "give it the extension of the input"
-        if self.extension in _BINARY_FORMATS or (self.extension in _OTHER_FORMATS and form not in ("", "text")):
+        if self.extension in _BINARY_FORMATS or (
+            self.extension in _FORMATS_WITHOUT_TABLES and form not in ("", "text")
+        ):
             if self.extension in _SPREADSHEETS and form in ("csv", "tabs", "tsv"):
                 remedy += ", which spreadsheets open"
             remedy += _directory_advice(self.spelling)
