@@ -56,6 +56,8 @@ class ServedJob:
         from mrcore.cli.served_inputs import check_inputs
         from mrcore.service.job_variables import load_variables
         from mrcore.storage.filesystem.files import reading
+        from mrcore.storage.inputs.confinement import confine_links
+        from mrcore.storage.job_history.history_files import jobs_folder
 
         arguments.record = self._record
         # Without a bundle, the NAME in FILE.py:NAME must be a job, not any callable that the file imports.
@@ -65,6 +67,8 @@ class ServedJob:
             if (cwd := self._order.submission.cwd) is not None:
                 with reading(os.fsencode(cwd)):
                     os.chdir(cwd)
+            # From here on, every listing of this process stops at a link that leads outside the roots.
+            confine_links(self._order.roots, os.path.realpath(os.fsdecode(os.path.dirname(jobs_folder()))))
             check_inputs(arguments, self._order.roots)
             os.environ.update(load_variables(self._order.variables))
             if self._order.resumes is not None:
