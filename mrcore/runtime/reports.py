@@ -116,11 +116,14 @@ class JobReport:
         """Opens the report directory of an output.
 
         Raises:
-            OutputExistsError: it cannot be written, it is not mrcore's, or the job reads a file in it.
+            OutputExistsError: it cannot or may not be written, it is not mrcore's, or the job reads a file in it.
         """
         from mrcore.runtime.sinks.report import ReportSink
         from mrcore.runtime.sinks.separation import check_no_path_overlap
+        from mrcore.storage.inputs.confinement import is_allowed
 
+        if not is_allowed(folder):  # the output is an allowed directory itself, or a job's code has named it
+            raise OutputExistsError(f"not allowed: {shown(folder)}: it is outside the folders that the service allows")
         # No option is needed to replace a report: people remove an output to run its job again, and leave the report.
         sink = ReportSink(folder, overwrite=True, spelling=output.spelling)
         sink.check_replaceable()

@@ -91,6 +91,7 @@ def test_an_output_that_is_touched_restored_or_found_complete_is_not_replaced(se
         assert service.ask("GET", f"jobs/{identity}/output/part-00000").body == COUNTS
     shutil.rmtree(service.data / "kept")
     (service.data / "backup").rename(service.data / "kept")
+    os.utime(manifest, (int(manifest.stat().st_mtime),) * 2)  # as tar rounds it
     assert service.command("jobs", "output", first).stdout == COUNTS
 
 

@@ -88,3 +88,29 @@ def test_the_report_of_a_job_from_outside_the_service_is_no_input(service, token
         assert b"passport" not in (service.state / "jobs" / identity / "result").read_bytes()
     outside = max(path.name for path in (service.state.parent / "jobs").glob("2*"))
     assert b"passport" in service.ask("GET", f"jobs/{outside}/report/_skipped.jsonl").body
+
+
+WRITES_THE_ROOT = """
+import mrcore as mr
+
+
+def job(inputs, output):
+    mr.read_json(inputs).dedup().write_like(output, overwrite=True)
+    return mr.from_items([("done", 1)])
+"""
+
+
+def test_no_report_is_written_or_removed_beside_an_allowed_root(start, tmp_path):
+    (tmp_path / "root").mkdir()
+    service = start("--allow", tmp_path / "root")
+    (service.data / "docs.jsonl").write_text('{"text":"twice"}\n' * 2)
+    job = {"verb": "dedup", "inputs": ["docs.jsonl"], "options": {"overwrite": True}}
+    for output in (".", f"{tmp_path}/root/", f"{tmp_path}/root/sub/.."):
+        assert service.ask("POST", "jobs", job | {"output": output}).is_problem(403, "not_allowed")
+    assert service.command("dedup", "docs.jsonl", "-o", tmp_path / "root", "--html").returncode == 0
+    before = {path: path.stat().st_mtime_ns for path in (tmp_path / "root.report").iterdir()}
+    bundle = service.ask("POST", "blobs", WRITES_THE_ROOT.encode()).json["blob"]
+    finished(
+        service, verb="run", file="job.py:job", bundle=bundle, inputs=["docs.jsonl"], arguments=[f"{tmp_path}/root"]
+    )
+    assert {path: path.stat().st_mtime_ns for path in (tmp_path / "root.report").iterdir()} == before

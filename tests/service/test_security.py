@@ -26,6 +26,7 @@ from mrcore.service.messages import SCOPES, Submission
 from mrcore.service.refusal import Refusal
 from mrcore.service.settings import Settings
 from mrcore.storage.outputs.output_owners import Submitter
+from mrcore.storage.outputs.output_stamps import stamp_fields
 from tests.service.running_service import HELD, wait_for
 
 JOB = {"verb": "wordcount", "inputs": ["text"]}
@@ -177,6 +178,9 @@ def test_an_output_gives_no_other_file(service):
     manifest = json.loads((out / "_manifest.json").read_text())
     manifest["parts"].append(manifest["parts"][0] | {"file": "../text"})
     (out / "_manifest.json").write_text(json.dumps(manifest))
+    assert service.ask("GET", f"{path}/../text").is_problem(410, "output_replaced")
+    status = service.state / "jobs" / identity / "status.json"  # as if the job's own code had forged the manifest
+    status.write_text(json.dumps(json.loads(status.read_text()) | stamp_fields(bytes(out))))
     for name in ("../text", "..%2Ftext", "_identity"):
         assert service.ask("GET", f"{path}/{name}").is_problem(404, "no_part")
     (out / "part-00000").unlink()

@@ -36,9 +36,11 @@ class Stamp(msgspec.Struct, frozen=True, omit_defaults=True):
         """Returns whether ``current`` describes the same file with the same content."""
         if (current.size, current.version) != (self.size, self.version):
             return False
-        # Some file systems renumber their inodes, and a restored backup has new ones, so the time alone is enough.
-        # ``touch`` changes only the time, which is known to be harmless if the digest covers the whole file.
-        return current.mtime_ns == self.mtime_ns or (current.inode == self.inode and self.size <= DIGEST_BYTES)
+        if self.size > DIGEST_BYTES:  # only the time vouches for the rest
+            return current.mtime_ns == self.mtime_ns
+        # A later job's file is newer and has another inode. After ``touch``, a file is only newer. A restored backup
+        # only has another inode, and its time may be rounded down.
+        return current.mtime_ns <= self.mtime_ns or current.inode == self.inode
 
 
 def stamp_of_file(fd: int) -> Stamp:
