@@ -258,7 +258,7 @@ def _run_job_once(
         ]
         skipped = skipped_of(steps.counters.left_out, counters[0].get("records_skipped", 0))
         refusals = _share_refusals(sinks, options, skipped)
-        execution.report.publish(descriptions[0], skipped)
+        execution.report.publish(descriptions[0], skipped, execution.record_folder)
         if records_commit:
             record_commit(steps, descriptions, counters, skipped)
         if group.report is None:

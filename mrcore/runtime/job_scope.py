@@ -142,7 +142,7 @@ class JobScope:
         self._kept_fields: dict[str, object] = {}  # for the history: where a failed job has kept its work
         self._proofs: list[object] = []  # the coordinators' signed receipts for the job's steps
         self._replaced_job_name = ""  # the name of the cluster job whose work directory this run has replaced
-        self.report = JobReport(sinks, inputs, self._record_folder)
+        self.report = JobReport(sinks, inputs)
         self.work: WorkDir
         self.disk: DiskBudget
 
@@ -609,7 +609,7 @@ class JobScope:
             self.control.log_file = self._record.log_file
         self._start_event_writer()
 
-    def _record_folder(self) -> bytes | None:
+    def record_folder(self) -> bytes | None:
         """Returns the directory of the job's history record, which a job without workers gets only now."""
         self.begin_record(0)
         return None if self._record is None else self._record.folder

@@ -85,7 +85,7 @@ def finish_commit(steps: StageSteps, pending: PendingCommit) -> JobResults:
     if os.path.isdir(pending.report):
         scope.report.path = os.fsencode(pending.report)
     else:
-        scope.report.publish(pending.jobs[0], skipped)
+        scope.report.publish(pending.jobs[0], skipped, scope.record_folder)
     # With a report sink, the single result has two sinks, and each needs the description and the counters.
     repeats = len(scope.stores) // len(pending.jobs)
     outputs = scope.commit(pending.jobs * repeats, pending.counters * repeats, skipped)

@@ -36,20 +36,15 @@ if TYPE_CHECKING:
 class JobReport:
     """Collects the files of a job's report, and publishes them. Leaving its context without :meth:`settle` undoes that.
 
-    Args:
-        record_folder: returns the directory of the job's history record, which it creates if necessary; None if the
-            history cannot be written.
-
     Attributes:
         path: the published report's directory or URL; empty if there is none. A job with several outputs has a copy
             of its skipped rows beside each, and this is the first.
     """
 
-    def __init__(self, sinks: SinkGroup, inputs: Sequence[Input], record_folder: Callable[[], bytes | None]) -> None:
+    def __init__(self, sinks: SinkGroup, inputs: Sequence[Input]) -> None:
         self._named = sinks.report
         self._outputs = [sink for sink in sinks.sinks if sink is not None and sink is not self._named]
         self._inputs = inputs
-        self._record_folder = record_folder
         self._files: list[TaskResult] = []
         self._published: list[ReportSink] = []
         self._stack = contextlib.ExitStack()
@@ -80,11 +75,13 @@ class JobReport:
         else:
             self._named.take(file)
 
-    def publish(self, job: Mapping[str, object], skipped: Skipped) -> None:
+    def publish(self, job: Mapping[str, object], skipped: Skipped, record_folder: Callable[[], bytes | None]) -> None:
         """Publishes the report, unless the user has named its place: that is committed with the job's other sinks.
 
         Args:
             job: the description of the job, for the report's manifest.
+            record_folder: returns the directory of the job's history record, which it creates if necessary; None if
+                the history cannot be written.
         """
         needs_record = False
         obstacles: list[OutputExistsError] = []
@@ -104,7 +101,9 @@ class JobReport:
                     self._open_beside(output, folder).withdraw()
             needs_record |= has_report
         if needs_record and not self.path:
-            self._publish_in_record(job, skipped, obstacles)
+            if obstacles:
+                note(f"the report cannot go beside the output: {obstacles[0]}")
+            self._publish_in_record(record_folder(), job, skipped)
 
     def settle(self) -> None:
         """Makes the report final, after the outputs have been committed."""
@@ -147,14 +146,10 @@ class JobReport:
         sink.commit(job, None, skipped)
         self.path = self.path or sink.path
 
-    def _publish_in_record(
-        self, job: Mapping[str, object], skipped: Skipped, obstacles: Sequence[OutputExistsError]
-    ) -> None:
+    def _publish_in_record(self, record: bytes | None, job: Mapping[str, object], skipped: Skipped) -> None:
         from mrcore.runtime.sinks.report import RecordReportSink
 
-        if obstacles:
-            note(f"the report cannot go beside the output: {obstacles[0]}")
-        if (record := self._record_folder()) is None:
+        if record is None:
             note("the report is not kept, because the job history cannot be written: set XDG_STATE_HOME to a directory")
             return
         sink = RecordReportSink(os.path.join(record, IN_RECORD))

@@ -45,9 +45,8 @@ def test_the_report_is_in_a_private_directory_beside_the_output(shell, unique, w
     Path("in/bad.jsonl").write_text("{hunter2\n")
     done = shell.run("dedup", "in", "-o", "./out/", "--html", "--skip-bad", "1", "-j", workers, "--json")
     assert json.loads(done.out)["report"] == "./out.report" and b"see ./out.report/_skipped.jsonl" in done.err
-    assert sorted(os.listdir("out")) == [
-        ".huggingface.yaml", "0000.jsonl", "_SUCCESS", "_identity", "_manifest.json", "bad.jsonl",
-    ]  # fmt: skip
+    metadata = {".huggingface.yaml", "_SUCCESS", "_identity", "_manifest.json"}
+    assert set(os.listdir("out")) == {"0000.jsonl", "bad.jsonl", *metadata}
     assert stat.S_IMODE(os.stat("out.report").st_mode) == 0o700
     assert causes("out") == {1: 0} and listed("out", "_skipped.jsonl")[0]["text"] == "{hunter2"
     assert os.path.exists("out.report/_report.html")
