@@ -17,9 +17,7 @@ from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.discovery.paths import with_options_of
 from mrcore.service.allowed import AllowedPaths
 from mrcore.service.refusal import Refusal
-from mrcore.storage.inputs.confinement import confine_links
 from mrcore.storage.inputs.remote_files import dataset_of
-from mrcore.storage.job_history.history_files import jobs_folder
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -30,11 +28,7 @@ _TOKENIZER_FILES = ("tokenizer.json", "tokenizer_config.json")
 
 
 def check_inputs(arguments: argparse.Namespace, roots: Sequence[str]) -> None:
-    """Raises InputError if the command would read a file that is not allowed.
-
-    Every later listing of this process also stops at a link that leads outside the roots.
-    """
-    confine_links(roots, os.path.realpath(os.fsdecode(os.path.dirname(jobs_folder()))))
+    """Raises InputError if the command would read a file that is not allowed."""
     allowed = AllowedPaths(roots)
     for path in _files_read(arguments):
         try:
