@@ -53,6 +53,7 @@ class SampledFile(NamedTuple):
     copy: bytes = b""
     is_guess: bool = False
     messages: MessageRange | None = None
+    first_byte: bytes = b""
 
 
 class RowKeys(msgspec.Struct, frozen=True):
