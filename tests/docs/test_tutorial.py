@@ -51,6 +51,8 @@ def compute_answers(tree: Path) -> Answers:
     for path in tree.rglob("*"):
         if path.is_symlink() or not path.is_file():  # links lead to files of the tree, which mrcore reads once
             continue
+        if path.name.endswith((".gif", ".exe", ".exe.debug")):  # mrcore skips these binary files
+            continue
         content = path.read_bytes().lower()
         file_words = WORD_WITH_R.findall(content)
         words.update(file_words)
@@ -171,7 +173,7 @@ class TutorialReader(Reader):
         assert sorted(b"".join(self.parts("typos").values()).decode().splitlines()) == sorted(expected.typos)
 
     def read_plan(self) -> None:
-        printed = self.python(self.take("from typos").text)
+        printed = re.sub(r"mrcore: note: skipped as not text.*", "", self.python(self.take("from typos").text))
         assert without_numbers(printed) == without_numbers(self.take("collect()").text)
 
     def interrupt_and_resume(self, tasks_before_interrupt: int) -> None:

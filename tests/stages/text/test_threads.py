@@ -255,7 +255,8 @@ def damaged_inputs(folder):
 def test_bad_input_has_the_outcome_of_the_workers(tmp_path, capfd, monkeypatch, finished, arguments, has_error):
     damaged_inputs(tmp_path)
     monkeypatch.chdir(tmp_path)
-    command = ["wordcount", *arguments.split(), "-j", 2]
+    raw_text = [] if "--field" in arguments else ["--format", "text"]
+    command = ["wordcount", *arguments.split(), *raw_text, "-j", 2]
     seen = outcome(capfd, tmp_path / "out", *command)
     monkeypatch.setenv("MRCORE_THREADS", "0")
     assert seen == outcome(capfd, tmp_path / "tasks", *command)
