@@ -27,7 +27,7 @@ import mrcore as mr
 ROOT = str(Path(__file__).resolve().parents[2])
 sys.path.append(ROOT)  # last, so that the installed mrcore comes first
 
-from tests.compatibility import archives, batch_cases, report_cases, surface  # noqa: E402
+from tests.compatibility import archives, batch_cases, report_cases  # noqa: E402
 
 IS_FIRST_RELEASE = mr.__version__ == "0.1.0"  # which had no rows, streams, service or cluster
 HAS_NEWER_CASES = mr.__version__ not in ("0.1.0", "0.9.0")
@@ -467,11 +467,6 @@ def main():
     if HAS_CASES_OF_0_13:
         kinds += [required_fields, compared_jobs, reports]
     os.umask(0o022)
-    if "surface" in sys.argv[1:] or not sys.argv[1:]:
-        found = surface.describe()
-        keys = [key for key in found if IS_FIRST_RELEASE or not key.startswith(surface.OBJECTS)]
-        lines = [f"{json.dumps(key)}: {json.dumps(found[key])}" for key in keys]
-        archives.write_input(archives.FIXTURES / mr.__version__ / "surface.json", "{\n" + ",\n".join(lines) + "\n}\n")
     for kind in kinds:
         if kind.__name__ in sys.argv[1:] or not sys.argv[1:]:
             with tempfile.TemporaryDirectory() as scratch:

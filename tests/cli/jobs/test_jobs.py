@@ -340,5 +340,5 @@ def test_a_short_job_records_its_command_and_its_completion(state, shell):
     assert shell.run(*command).status == 0
     (path,) = state.glob("*/job.json")  # status.json is written once a second, and at the end
     about = json.loads(path.read_text())
-    assert about["argv"] == ["mrcore", *command] and (about["format"], about["version"]) == ("mrcore-job", 5)
+    assert about["argv"] == ["mrcore", *command] and (about["format"], about["version"]) == ("mrcore-job", 6)
     assert json.loads((path.parent / "status.json").read_text())["tasks"] == {"map": [1, 1], "reduce": [1, 1]}
