@@ -41,9 +41,8 @@ _ROWS = 10
 def add_parser(verbs: Commands) -> None:
     """Registers ``mrcore head``."""
     about = (
-        "Print the first rows as a table that fits the terminal, or as CSV if the output is redirected. Only the "
-        "start of the input is read, even if it is compressed, unless you use options such as --where or --sort. "
-        "The lines of a log or of other plain text are printed unchanged."
+        "Print the first rows as a table, or as CSV if the output is redirected. Logs and other plain text are printed "
+        "unchanged. Only the start of the input is read, unless you use options such as --where or --sort."
     )
     parser = add_verb(verbs, "head [options] [PATH ...]", "print the first rows", _EXAMPLES, STEPS_HELP, about=about)
     parser.set_defaults(run=run, output=None)
