@@ -6,6 +6,7 @@ and ``convert`` ask this module first. If the first lines show neither, the file
 
 from __future__ import annotations
 
+import csv
 import os
 import re
 
@@ -23,7 +24,8 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.inputs import Input
 
 _START_BYTES = 4 << 10
-_LOG_NAME = rb"(?i)(?:[._-]log|^syslog|\.out|\.err)(?:[.-][0-9.-]+)?(?:\.(?:gz|bz2|xz|zst|lz4))?$"
+_REGULAR_SHARE = 0.9  # a table may have a few malformed rows
+_LOG_NAME = rb"(?i)(?:[._-]log|^syslog|^messages|^dmesg|\.out|\.err)(?:[.-][0-9.-]+)?(?:\.(?:gz|bz2|xz|zst|lz4))?$"
 _LEVEL = rb"(?i:trace|debug|info|notice|warn|warning|error|critical|fatal|log)"
 _LOG_LINE = rb"""(?x)
       [^\s,;]+\ \S+\ \S+\ \[\d\d/\w{3}/\d{4}:  # a web server's Common Log Format
@@ -50,6 +52,8 @@ def check_not_plain_text(inputs: Sequence[Input]) -> None:
     with open_start(source, _START_BYTES) as read:
         start = read_up_to(read, _START_BYTES)
     lines = [line for line in start.removeprefix(b"\xef\xbb\xbf").splitlines() if line.strip()]
+    if len(start) == _START_BYTES and len(lines) > 1:
+        del lines[-1]  # it may be incomplete
     if lines and _is_plain_text(os.path.basename(source.path), lines):
         raise PlainTextError(
             f"the input is plain text, not a table: {show_input(source.path)}: mrcore grep and mrcore sort take plain "
@@ -68,9 +72,21 @@ def _is_plain_text(name: bytes, lines: Sequence[bytes]) -> bool:
     if re.match(_LOG_LINE, first):
         return True
     has_log_name = re.search(_LOG_NAME, name) is not None
+    if has_log_name and not _has_columns(lines):
+        return True
     if not re.search(_DELIMITER, first) and share(_DELIMITER) < 0.5:  # one column, and not a title above a table
         is_sentence = len(first.split()) > 3 and (table_extension(name) == b".txt" or bool(re.search(rb"\d", first)))
-        return has_log_name or is_sentence or share(_STRAY_QUOTE) > 0
+        return is_sentence or share(_STRAY_QUOTE) > 0
     if re.search(_STRAY_QUOTE, first) and share(_STRAY_QUOTE) > 0.5:
         return True
     return has_log_name and bool(re.search(_PHRASE, first)) and (share(_STRAY_QUOTE) > 0 or share(rb"\w, \w") > 0.5)
+
+
+def _has_columns(lines: Sequence[bytes]) -> bool:
+    """Whether a delimiter divides nearly all lines into as many fields as the first, and into more than one."""
+    texts = [line.decode("latin-1") for line in lines]
+    for delimiter in ",;\t|^\x01":
+        widths = [len(row) for row in csv.reader(texts, delimiter=delimiter)]
+        if widths[0] > 1 and widths.count(widths[0]) >= _REGULAR_SHARE * len(widths):
+            return True
+    return False

@@ -26,6 +26,9 @@ ACCESS = b"".join(b'host%d - - "GET /page HTTP/1.1" 200 5 "-"\n' % number for nu
         ("a", b"WARNING:root:a, b\n" * 3),
         ("app.log.1", b"started\nsaid a, b\nstopped\n"),
         ("app.log", b"started the job, which waits\n" * 3),
+        ("error.log", b"[Sun Dec 04 04:47:44 2005] [notice] ok\n[Sun Dec 04 04:47:45 2005] [error] state 6, retry\n"),
+        ("messages", b"[    0.000000] Linux version 6.1 (gcc 12, ld 2.40)\n[    0.000000] Command line: ro quiet\n"),
+        ("app.log", b"10:00:00; started\n10:00:01; user ann; ok\n10:00:02 stopped\n"),
         ("book.txt", b"It was the best of times\nit was, he said, the worst\nof times\n"),
     ],
 )
