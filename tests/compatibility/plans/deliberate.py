@@ -109,12 +109,6 @@ DELIBERATE = [
         today="^None$",
     ),
     Change(
-        "the report of a job that changes texts has the further key remaining_text",
-        example="corpus-2",
-        program=r"\.(mask|rewrite|quality)\(|\.dedup\(.*of=|\.decontaminate\(",
-        aspect=r"_report\.json .*\.remaining_text\.",
-    ),
-    Change(
         "reports are beside the output, so its manifest does not list them",
         example="corpus-2",
         program=r"\.write_like\(",
