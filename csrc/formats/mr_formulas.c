@@ -85,9 +85,10 @@ static bool is_negative_number(const uint8_t *at, const uint8_t *end)
 /* Whether the text begins with a name, a reference, a number or a string, possibly behind unary operators. */
 static bool starts_with_operand(const uint8_t *at, const uint8_t *end)
 {
-    while (at < end && (is_ascii_space(*at) || is_one_of(*at, "+-@({[.$_!#'\"\\")))
+    while (at < end && (is_ascii_space(*at) || is_one_of(*at, "+-@({[.$_!#'\\")))
         at++;
-    return at < end && (is_alphanumeric(*at) || *at >= 0x80);
+    /* A quote begins a string, as in =""&A1, unless it is the last byte: that one closes the cell. */
+    return at < end && (is_alphanumeric(*at) || *at >= 0x80 || (*at == '"' && at + 1 < end));
 }
 
 static int compare_names(const void *left, const void *right)

@@ -89,9 +89,9 @@ With -o DIR, each input file becomes one output file. In the private directory D
 change and removal, and _report.json has totals.
 """
 _SHARDS = """\
-With -o DIR, the token shards and the reports are written to that directory. Each shard comes with a .csv.gz file that
-maps its tokens back to the documents. If the output name ends in .bin or .npy, all token ids go into that one file
-instead, as nanoGPT expects.
+With -o DIR, the token shards are written to that directory, and the reports to DIR.report. Each shard comes with a
+.csv.gz file that maps its tokens back to the documents. If the output name ends in .bin or .npy, all token ids go into
+that one file instead, as nanoGPT expects.
 
 Special tokens that appear in a document's text are encoded as plain text.
 """

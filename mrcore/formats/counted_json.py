@@ -7,10 +7,12 @@ from __future__ import annotations
 
 import os
 
+import msgspec
+
 from mrcore.errors import InputError, suppress_unless_outage
 from mrcore.formats.codecs.decompression import open_start
 from mrcore.formats.discovery.content import is_json_object
-from mrcore.formats.discovery.inputs import SNIFFED_FILES
+from mrcore.formats.discovery.inputs import SNIFFED_FILES, sampled, spread
 from mrcore.formats.discovery.skipping import is_auxiliary_name, table_extension
 from mrcore.formats.json.json_documents import read_up_to
 
@@ -22,6 +24,11 @@ if TYPE_CHECKING:
 
 _JSON_LINES = (b".jsonl", b".ndjson")
 _START_BYTES = 64 << 10
+_CHECKED_FILES = 64
+
+
+class _Document(msgspec.Struct):
+    text: object = msgspec.UNSET
 
 
 def find_json(inputs: Sequence[Input], named: Container[bytes]) -> tuple[Input | None, bool]:
@@ -56,6 +63,34 @@ def find_json(inputs: Sequence[Input], named: Container[bytes]) -> tuple[Input |
     return next(json_lines, None), False
 
 
+def find_without_text(inputs: Sequence[Input]) -> Input | None:
+    """Returns a sampled file whose first rows have no field ``text``, or have lists or objects there; else None."""
+    for source in spread(sampled(inputs), _CHECKED_FILES):
+        if source.is_stream or is_auxiliary_name(os.path.basename(source.path)):
+            continue
+        rows = 0
+        for line in _start_of(source).splitlines():
+            try:
+                text = msgspec.json.decode(line, type=_Document).text
+            except msgspec.DecodeError, UnicodeDecodeError:  # cut off, or malformed, which the job reports
+                continue
+            if isinstance(text, list | dict):
+                return source
+            if text is not msgspec.UNSET:
+                break
+            rows += 1
+        else:
+            if rows:
+                return source
+    return None
+
+
+def _start_of(source: Input) -> bytes:
+    with suppress_unless_outage(InputError), open_start(source, _START_BYTES) as read:  # the job reports errors
+        return read_up_to(read, _START_BYTES)
+    return b""
+
+
 def _kind_of(path: bytes) -> bytes:
     """Returns a file's extension, ignoring the number of a rotated log."""
     return table_extension(path).rstrip(b"0123456789")
@@ -63,9 +98,7 @@ def _kind_of(path: bytes) -> bytes:
 
 def _leading_objects(source: Input) -> int:
     """Returns how many of a file's first two lines are JSON objects."""
-    start = b""
-    with suppress_unless_outage(InputError), open_start(source, _START_BYTES) as read:  # the job reports errors
-        start = read_up_to(read, _START_BYTES)
+    start = _start_of(source)
     lines = start.lstrip().split(b"\n", 2)
     count = 0
     for line in lines[:2]:

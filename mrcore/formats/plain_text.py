@@ -35,6 +35,11 @@ _LOG_LINE = rb"""(?x)
     | %b:[\w.]+:  # Python's default
     | \w+=(?:"[^"]*"|[^\s,;"]*)\ \w+=  # logfmt
 """ % (_LEVEL, _LEVEL)
+# An entry, and not a header: it begins with a time, or has a level among its first fields.
+_DELIMITED_LOG_LINE = rb"""(?x)
+      \[?[\d./T\ -]*\d\d:\d\d[\d.,:Z+-]*\]?\ *[\t|;]
+    | (?:[^\t|;]*[\t|;]\ *){0,3}(?:DEBUG|INFO|WARN|WARNING|ERROR)\ *[\t|;]
+"""
 _DELIMITER = rb"[,;\t|^\x01]"
 _STRAY_QUOTE = rb'^[^"]*?[^,;\t|^\x01" ] *"'  # the first quote of a line does not begin a field
 _PHRASE = rb"\S +[^\s,;|]+ +\S"
@@ -72,7 +77,7 @@ def _is_plain_text(name: bytes, lines: Sequence[bytes]) -> bool:
     if re.match(_LOG_LINE, first):
         return True
     has_log_name = re.search(_LOG_NAME, name) is not None
-    if has_log_name and not _has_columns(lines):
+    if has_log_name and (re.match(_DELIMITED_LOG_LINE, first) or not _has_columns(lines)):
         return True
     if not re.search(_DELIMITER, first) and share(_DELIMITER) < 0.5:  # one column, and not a title above a table
         is_sentence = len(first.split()) > 3 and (table_extension(name) == b".txt" or bool(re.search(rb"\d", first)))

@@ -124,7 +124,8 @@ def run_ends(
         if options.skipped is not None:
             from mrcore.runtime.sinks.skipped_file import SkippedFile
 
-            skipped_file = stack.enter_context(SkippedFile(options.skipped, options.tmp))
+            overwrite = any(sink is not None and sink.may_overwrite for sink in sinks)
+            skipped_file = stack.enter_context(SkippedFile(options.skipped, options.tmp, overwrite=overwrite))
         skipped_sink = None if skipped_file is None else skipped_file.sink
         if any(stage.kind.reads_input_twice for stage in graph.stages):
             from mrcore.runtime.spooled_inputs import without_pipes

@@ -78,7 +78,14 @@ def test_a_job_replaces_the_report_of_the_output_that_it_replaces(unique):
     unique.write_like("one.jsonl", by="id", executor=inline)
     Path("one.jsonl.report/notes.txt").write_text("mine")
     assert unique.write_like("one.jsonl", overwrite=True, executor=inline).report == ""
-    assert sorted(os.listdir("one.jsonl.report")) == ["_mrcore_report", "notes.txt"]
+    assert sorted(os.listdir("one.jsonl.report")) == ["notes.txt"]
+
+
+def test_data_in_a_directory_that_is_named_for_the_report_is_still_read(unique):
+    write_corpus("project/mine", ["own"], files=1)
+    unique.write_like("project/out/", report="project/mine", overwrite=True, executor=mr.Inline())
+    assert causes("project/mine") == {1: 0}
+    assert mr.read_jsonl("project").field("text").collect(mr.Inline()) == ["own", "same"]
 
 
 def make_directory_with_a_file():

@@ -164,9 +164,18 @@ def test_of_very_many_rows_the_first_are_listed(shell):
     assert 300 < lines.count(b"\n") < 600
 
 
+@pytest.mark.parametrize("name", ["list.jsonl", "list.jsonl.gz"])
+def test_the_list_replaces_an_earlier_list_but_no_other_file_unasked(shell, name):
+    shell.write("x.csv", b"k,v\n1,2\n3\n")
+    words = "convert", "--skip-bad", "1", "--skipped", name, "x.csv"
+    assert shell.run("convert", "--skip-bad", "1", "--to", "jsonl", "-o", name, "x.csv").status == 0
+    assert shell.run(*words).failed(4, f"not a list of skipped rows: {name}")
+    assert shell.run(*words, "-o", "y.csv", "--overwrite").status == shell.run(*words).status == 0
+
+
 def test_the_list_replaces_no_input(shell):
     shell.write("x.csv", b"k,v\n1,2\n")
-    done = shell.run(*WHAT, "--skipped", "x.csv", "x.csv")
+    done = shell.run(*WHAT, "--skipped", "x.csv", "x.csv", "-o", "out", "--overwrite")
     assert done.failed(4, "input file is output file: x.csv: choose another location with --skipped")
     assert shell.run(*WHAT, "--skipped", "none/x", "x.csv").failed(4, "cannot write: none/x")
 

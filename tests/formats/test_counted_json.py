@@ -58,6 +58,8 @@ def test_lines_and_source_code_are_counted_as_they_are(shell):
     ("options", "files"),
     [
         ([], {"a.jsonl": b'{"body": "the cat"}\n'}),
+        ([], {"a.jsonl": POSTS, "b.jsonl": b'{"body": "the cat"}\n'}),
+        ([], {"a.jsonl": b'{"text": [{"role": "user", "content": "the cat"}]}\n'}),
         (["--tokenizer", "regex:id"], {"a.jsonl": POSTS}),
         ([], {"a.txt": b"words\n", "b.jsonl": POSTS}),
         ([], {"a.txt": b"words\n", "b.log": POSTS}),

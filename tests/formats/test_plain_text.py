@@ -29,6 +29,8 @@ ACCESS = b"".join(b'host%d - - "GET /page HTTP/1.1" 200 5 "-"\n' % number for nu
         ("error.log", b"[Sun Dec 04 04:47:44 2005] [notice] ok\n[Sun Dec 04 04:47:45 2005] [error] state 6, retry\n"),
         ("messages", b"[    0.000000] Linux version 6.1 (gcc 12, ld 2.40)\n[    0.000000] Command line: ro quiet\n"),
         ("app.log", b"10:00:00; started\n10:00:01; user ann; ok\n10:00:02 stopped\n"),
+        ("a.log", b'INFO\tstart "a"\nWARN\tb, c\n'),
+        ("a.log", b"20171223-22:15:29:606|Step|3000|changed 3579\n" * 3),
         ("book.txt", b"It was the best of times\nit was, he said, the worst\nof times\n"),
     ],
 )
@@ -43,7 +45,7 @@ def test_logs_and_prose_are_plain_text(tmp_path, name, text):
     [
         ("a.csv", ACCESS),
         ("a.log", b"time,user,note\n1,a,said hello to all\n"),
-        ("a.log", b"2026-01-10 11:40:17\tINFO\tstarted the job\n" * 3),
+        ("a.log", b"time\tlevel\ttext\n" + b"2026-01-10 11:40:17\tINFO\tstarted the job\n" * 3),
         ("a.log", b"2026-01-10 11:40:17,120,INFO\n" * 3),
         ("a.txt", b'Sales of "Acme" in 2026\n\nshop,amount\na,1\nb,2\n'),
         ("a.txt", b'full name\n"Smith, J"\nAnn Lee\n'),

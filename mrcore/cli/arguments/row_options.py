@@ -258,7 +258,7 @@ def _find_json_input(paths: Paths, arguments: argparse.Namespace) -> bytes:
     """Returns the path of the first file if all the input files are JSON, and otherwise empty bytes.
 
     Raises:
-        UsageError: only some files are JSON lines.
+        UsageError: only some files are JSON lines, or one of them lacks the field ``text``.
     """
     from mrcore.formats.discovery.inputs import Found, find_inputs
     from mrcore.formats.discovery.paths import LastListing
@@ -272,12 +272,14 @@ def _find_json_input(paths: Paths, arguments: argparse.Namespace) -> bytes:
     paths.is_quiet = False
     if not any(source.first_byte == b"{" or source.packing or b"json" in source.path[-6:] for source in inputs):
         return b""
-    from mrcore.formats.counted_json import find_json
-    from mrcore.formats.discovery.content import json_as_text_error
+    from mrcore.formats.counted_json import find_json, find_without_text
+    from mrcore.formats.discovery.content import NAME_THE_FIELD, json_as_text_error
 
     json_file, is_all_json = find_json(inputs, {*map(os.fsencode, paths)})
     if json_file is not None and not is_all_json:
         raise json_as_text_error(json_file.path, "count the JSON files separately, with --field to name their text")
+    if json_file is not None and (odd_file := find_without_text(inputs)) is not None:
+        raise json_as_text_error(odd_file.path, f"its first rows have no string in a field text: {NAME_THE_FIELD}")
     return b"" if json_file is None else json_file.path
 
 

@@ -88,9 +88,10 @@ def find_sources(operands: Sequence[bytes], listing: Listing) -> Iterator[Source
     if not operands:
         yield from _in_folder(b"", listing)
     if len(operands) > 1:
-        from mrcore.formats.discovery.report_folders import without_report_folders
+        from mrcore.formats.discovery.report_folders import is_report_folder
 
-        operands = without_report_folders(operands)
+        # A shell's * names report directories too. A named file is searched wherever it is, as by GNU grep.
+        operands = [operand for operand in operands if not is_report_folder(operand)] or operands
     for index, operand in enumerate(operands):
         try:
             if operand == STDIN:

@@ -47,10 +47,10 @@ def without_report_folders[P: (str | bytes)](paths: Sequence[P]) -> list[P]:
         return list(paths)
     encoded_paths = [os.fsencode(path) for path in paths]
     parents = [path[: path.rfind(b"/") + 1] for path in encoded_paths]
-    reports = {parent for parent in set(parents) if not is_url(parent) and is_report_folder(parent)}
-    candidates = {
+    reports = {parent for parent in dict.fromkeys(parents) if not is_url(parent) and is_report_folder(parent)}
+    candidates = dict.fromkeys(
         parent for parent, path in zip(parents, encoded_paths, strict=True) if path.startswith(b"_", len(parent))
-    }
+    )
     reports.update(filter(_has_stored_marker, filter(is_url, candidates)))
     folders = set(filter(is_report_folder, encoded_paths))
     if not reports and not folders:
@@ -58,12 +58,12 @@ def without_report_folders[P: (str | bytes)](paths: Sequence[P]) -> list[P]:
     files = {path for parent, path in zip(parents, encoded_paths, strict=True) if parent in reports} - folders
     dropped = files | folders
     others = [path for path, name in zip(paths, encoded_paths, strict=True) if name not in dropped]
-    if not others and (markers := [path for path in files if path.endswith(REPORT_MARKER)]):  # as from OUT.report/*
-        raise report_folder_error(os.path.dirname(min(markers)) or b".")
+    if not others and (markers := [path for path in sorted(files) if path.endswith(REPORT_MARKER)]):  # OUT.report/*
+        raise report_folder_error(os.path.dirname(markers[0]) or b".")
     if others and files:
         from mrcore.formats.discovery.report_files import skipped_reports_note
 
-        note(skipped_reports_note(files))
+        note(skipped_reports_note(sorted(files)))
     return others or list(paths)
 
 

@@ -262,7 +262,7 @@ class Skipping:
         for path in files:
             if path.startswith(folders) and is_data(path):
                 self._unread.setdefault(next(filter(path.startswith, folders)), []).append(path)
-        not_data = {path for path in self._undecided_files if not is_data(path)}
+        not_data = {path for path in sorted(self._undecided_files) if not is_data(path)}
         skipped = [*self.skipped, *not_data, *[folder[:-1] for folder in folders if folder not in self._unread]]
         self.skipped = {path: None for path in skipped if not path.startswith(folders)}
         return [path for path in outside if path not in not_data]

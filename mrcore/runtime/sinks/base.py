@@ -37,6 +37,7 @@ class Sink(Protocol):
     is_final: bool  # the output that its commit replaces cannot be restored, so it is committed last
     resumed: bool  # the job resumes in an earlier run's work directory; valid after open()
     may_resume: bool  # the user asked to resume an interrupted job
+    may_overwrite: bool  # the user asked to replace an existing output
     is_external: bool  # another system commits the rows, and may reject some
     is_report: bool  # it holds the job's report, and not one of its results
     compression: str  # applies only if the result is a number; otherwise the plan specifies the compression
@@ -151,6 +152,7 @@ class SinkDefaults:
     """Base of all sinks, with the values of the attributes of :class:`Sink` that only a few of them set."""
 
     may_resume = False
+    may_overwrite = False
     is_external = False
     is_report = False
     compression = ""

@@ -58,7 +58,7 @@ class DatasetSink(NonResumableSink):
         self.spelling = spelling
         self.cluster: ClusterPlace | EnginePlace | None = None
         self._name = name
-        self._overwrite = overwrite
+        self.may_overwrite = overwrite
         self._note = note
         self._parts: list[TaskResult] = []
         self._fetch: Fetch = lambda outputs: None
@@ -84,13 +84,13 @@ class DatasetSink(NonResumableSink):
                 "cluster"
             )
         self._writer = DatasetWriter(
-            cluster_at(place), self._name, place.replicas, self._note, replaces=self._overwrite
+            cluster_at(place), self._name, place.replicas, self._note, replaces=self.may_overwrite
         )
-        if self._overwrite:
+        if self.may_overwrite:
             claim_dataset(self.path, is_new=False)
         with contextlib.ExitStack() as undo:
             undo.enter_context(self._writer)  # raises if the name is taken
-            if not self._overwrite:
+            if not self.may_overwrite:
                 claim_dataset(self.path, is_new=True)
             undo.pop_all()
         self._parts = []

@@ -92,7 +92,7 @@ class DirectorySink(SinkDefaults):
         self.path = path.rstrip(b"/") or b"/"
         self.resumed = False
         self.spelling = spelling
-        self._overwrite = overwrite
+        self.may_overwrite = overwrite
         self.may_resume = resume
         self._created_directories: list[bytes] = []
         self._mode: int | None = None  # the permissions to restore after the commit
@@ -143,7 +143,7 @@ class DirectorySink(SinkDefaults):
 
     def replace_finished(self) -> None:
         """Lets the job replace the complete output that :meth:`find_finished` has found, as ``overwrite`` does."""
-        self._overwrite = True
+        self.may_overwrite = True
 
     def stored_identity(self) -> None:
         """Returns None, because the identity of an unfinished job is in the work directory."""
@@ -210,7 +210,7 @@ class DirectorySink(SinkDefaults):
             existing_names = self._existing_names()
         has_failed_work = OUTPUT_WORK in existing_names and self.has_failed_work()
         obstacles = [name for name in existing_names if not (has_failed_work and name == OUTPUT_WORK)]
-        if obstacles and not self._overwrite and not (self.may_resume and OUTPUT_WORK in existing_names):
+        if obstacles and not self.may_overwrite and not (self.may_resume and OUTPUT_WORK in existing_names):
             raise self._output_exists_error(obstacles)
         self._load_manifest(self._path_in_output(OUTPUT_MANIFEST))
         if OUTPUT_WORK not in existing_names:

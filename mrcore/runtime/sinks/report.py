@@ -6,8 +6,8 @@ import contextlib
 import os
 import stat
 
-from mrcore.formats.discovery.inputs import OUTPUT_MANIFEST, REPORT_MARKER
-from mrcore.runtime.sinks.directory import DirectorySink
+from mrcore.formats.discovery.inputs import OUTPUT_MANIFEST, OUTPUT_WORK, REPORT_MARKER
+from mrcore.runtime.sinks.directory import METADATA_FILE_NAMES, DirectorySink
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.ownership import why_not_own
 from mrcore.storage.filesystem.removal import list_names
@@ -23,7 +23,8 @@ class ReportSink(DirectorySink):
     """An output directory whose files are reports.
 
     Its marker file tells readers that it holds no data, and later jobs that it is mrcore's. The marker is not part of
-    the commit, so it is there at whatever moment a job is killed.
+    the commit, so it is there at whatever moment a job is killed. A directory that has the user's own files is not
+    marked, because readers would leave those out.
     """
 
     is_report = True
@@ -52,8 +53,10 @@ class ReportSink(DirectorySink):
     def _open_work(self) -> WorkDir:
         work = super()._open_work()
         try:
+            own_names = {OUTPUT_WORK, OUTPUT_MANIFEST, *METADATA_FILE_NAMES, *map(os.fsencode, self._listed_parts)}
             with writing(self.path), contextlib.suppress(FileExistsError):
-                open(self._path_in_output(REPORT_MARKER), "xb").close()
+                if own_names.issuperset(self._existing_names()):
+                    open(self._path_in_output(REPORT_MARKER), "xb").close()
         except BaseException:
             (work.keep if self.resumed else work.remove)()
             raise
@@ -70,7 +73,7 @@ class ReportSink(DirectorySink):
     def abandon(self) -> None:
         """Removes the marker if no report is left, and the directory if this job has created or emptied it."""
         with contextlib.suppress(OSError):
-            if list_names(self.path) == [REPORT_MARKER]:
+            if {OUTPUT_MANIFEST, OUTPUT_WORK}.isdisjoint(list_names(self.path)):
                 os.unlink(self._path_in_output(REPORT_MARKER))
         super().abandon()
 

@@ -60,7 +60,7 @@ class FileSink(NonResumableSink):
     def __init__(self, path: bytes, *, overwrite: bool = False, spelling: Spelling = COMMAND) -> None:
         self.path = os.path.realpath(path) if os.path.islink(path) else path
         self.spelling = spelling
-        self._overwrite = overwrite
+        self.may_overwrite = overwrite
         directory, name = os.path.split(self.path)
         self._temporary = os.path.join(directory, b"." + name + b".mrcore")
         self._old = self._temporary + b"-old"  # a backup of the replaced file, until the commit is final
@@ -114,7 +114,7 @@ class FileSink(NonResumableSink):
         if os.path.isdir(self.path):
             remedy = f"remove {spelling.single}, or choose a file" if spelling.single else "choose a file"
             raise OutputExistsError(f"output is a directory: {shown(self.path)}: {remedy}")
-        if os.path.lexists(self.path) and not self._overwrite:
+        if os.path.lexists(self.path) and not self.may_overwrite:
             if is_file_locked(self._temporary):
                 raise self._job_running_error()
             raise self._output_exists_error()
@@ -201,7 +201,7 @@ class FileSink(NonResumableSink):
             raise unmanaged_path_error(self._temporary, "it was replaced while the job ran", "run the job again")
         is_new = not os.path.lexists(self.path)
         if not is_new:
-            if not self._overwrite:  # it has appeared while the job ran
+            if not self.may_overwrite:  # it has appeared while the job ran
                 raise self._output_exists_error()
             self._back_up_target()
         publish(self._temporary, self.path)

@@ -111,7 +111,7 @@ class StoreSink(SinkDefaults):
         self.spelling = spelling
         self.resumed = False
         self.may_resume = resume
-        self._overwrite = overwrite
+        self.may_overwrite = overwrite
         self.upload = ""
         self._elsewhere = f"choose another prefix with {spelling.output}"
         self.parts: list[TaskResult] = []
@@ -188,7 +188,7 @@ class StoreSink(SinkDefaults):
 
     def replace_finished(self) -> None:
         """Lets the job replace the complete output that :meth:`find_finished` has found."""
-        self._overwrite = True
+        self.may_overwrite = True
 
     def has_failed_work(self) -> bool:
         """Whether the prefix holds the kept work of a run that failed."""
@@ -387,7 +387,7 @@ class StoreSink(SinkDefaults):
         if any(sign.decode() in listing for sign in OUTPUT_SIGNS[1:]):
             raise OutputExistsError(f"this is the output of a stream: {shown(self.path)}: {self._elsewhere}")
         may_resume = self.may_resume and (is_unfinished or (again and SUCCESS not in listing))
-        if not listing or self._overwrite or may_resume:
+        if not listing or self.may_overwrite or may_resume:
             return
         if _has_failed_work(listing):
             if all(name.startswith(WORK) for name in listing):
@@ -475,12 +475,14 @@ class StoreSink(SinkDefaults):
         """
         named_parts = with_names(self.parts, self.ending)
         metadata = build_metadata_files(named_parts, self.ending, job, identity, skipped, is_report=self.is_report)
-        if self.is_report:
-            metadata = {REPORT_MARKER: b""} | metadata
         commit = StoreCommit(self._url, self.upload, self._lease, self._list, self.spelling)
         try:
             listing = self._list()
             old_names = [*_METADATA_OBJECT_NAMES[1:], *self._replaceable_parts(listing, dict(named_parts))]
+            # Readers leave out whatever is beside the marker, so there must be no object of the user's.
+            own_names = {MANIFEST, SUCCESS, *old_names}
+            if self.is_report and all(name in own_names or name.startswith(WORK) for name in listing):
+                metadata = {REPORT_MARKER: b""} | metadata
             commit.publish(
                 dict(named_parts), {name.decode(): content for name, content in metadata.items()}, listing, old_names
             )

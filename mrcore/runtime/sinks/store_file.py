@@ -82,7 +82,7 @@ class ObjectSink(FileSink):
         """
         is_ambiguous = not self._may_list and access.store_of(self._url)._denies_absent_keys
         try:
-            exists = not self._overwrite and access.head(self._url, writes=True) is not None
+            exists = not self.may_overwrite and access.head(self._url, writes=True) is not None
         except MrcoreError as error:
             if is_ambiguous and access.is_denied(error) and not isinstance(error, StoreUnavailableError):
                 return False
@@ -106,7 +106,7 @@ class ObjectSink(FileSink):
         guard_url(self.path, claims=True)  # claimed only now, because the job has left nothing in the store so far
         is_checked = self._check_absent()  # this saves a futile upload, and some stores ignore conditions
         with open(self._temporary, "rb") as file:
-            if self._overwrite or (is_checked and not access.sends_conditions(self._url)):
+            if self.may_overwrite or (is_checked and not access.sends_conditions(self._url)):
                 access.put(self._url, file)
             elif not access.put_new_file(self._url, file):
                 raise self._output_exists_error()

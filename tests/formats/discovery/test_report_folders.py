@@ -43,8 +43,9 @@ def test_streams_leave_reports_out(pattern):
 def test_sort_and_grep_leave_reports_out(shell):
     files = sorted(glob.glob("all/*/*.jsonl"))
     assert shell.run("sort", *files, "all/out.report").out == KEPT + b"\n"
-    for paths in files, glob.glob("all/out*"), ["all"], ["all/*/*.jsonl"]:
+    for paths in glob.glob("all/out*"), ["all"], ["all/*/*.jsonl"]:
         assert shell.run("grep", "-rh", "text", *paths).out == KEPT + b"\n"
+    assert shell.run("grep", "-h", "text", *files).out.count(SECRET) == 4
     assert b"name one of its files" in shell.run("grep", "-r", "text", "all/out.report").err
 
 

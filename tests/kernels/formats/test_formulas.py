@@ -42,7 +42,7 @@ def has_call(text):
 def is_formula(cell, is_strict):
     if is_strict:
         return re.match(rb"%s*(?:%s|[\t\r])" % (SPACE, SIGN), cell) and not re.fullmatch(NUMBER, cell)
-    if re.match(rb"""%s*=[\s+\-@({\[.$_!#'"\\]*[A-Za-z0-9\x80-\xff]""" % SPACE, cell):
+    if re.match(rb"""%s*=[\s+\-@({\[.$_!#'\\]*(?:[A-Za-z0-9\x80-\xff]|"(?s:.))""" % SPACE, cell):
         return True
     return re.match(rb"%s*%s" % (SPACE, SIGN), cell) and (b"|" in cell or has_call(cell))
 
@@ -91,3 +91,7 @@ def test_every_listed_function_is_found_and_has_a_mark():
 def test_another_delimiter_is_refused():
     with pytest.raises(ValueError, match="comma or TAB"):
         find_formulas(b"", 0, True, False)
+
+
+def test_an_empty_string_is_an_operand_but_a_closing_quote_is_not():
+    assert find_formulas(b'"=""""&A1","=(,"\n', ord(","), True, False)[0] == [1]

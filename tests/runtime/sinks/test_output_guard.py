@@ -19,7 +19,7 @@ def start(folder, out="top/deep/out", state="states/st"):
 
 
 def job(folder, out, **how):
-    return mr.read_csv(folder / "in.csv").write_csv(folder / out, overwrite=True, executor=mr.Inline(), **how)
+    return mr.read_csv(folder / "in.csv").write_tsv(folder / out, overwrite=True, executor=mr.Inline(), **how)
 
 
 def published(folder):

@@ -38,7 +38,7 @@ def mode_of(path):
         "dedup posts.jsonl --overwrite -o x.jsonl",
         "grep ann staff.csv --overwrite --output x.txt",
         "sort staff.csv -o x.txt",
-        "convert staff.csv --skip-bad 1 --skipped x.jsonl",
+        "convert staff.csv -o y.csv --overwrite --skip-bad 1 --skipped x.jsonl",
         "trace last --overwrite -o x.json",
     ],
 )

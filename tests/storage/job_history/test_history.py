@@ -58,7 +58,7 @@ class TestARecord:
         assert about.pop("started")[:4] == time.strftime("%Y", time.localtime(before))
         assert about == {
             "format": "mrcore-job",
-            "version": 5,
+            "version": 6,
             "id": record.id,
             "pid": os.getpid(),
             "verb": "run",
