@@ -223,5 +223,5 @@ def report(folder):
 def contents(folder):
     """Returns the files of an output by name, and those of the report beside it as ``report/NAME``."""
     files = {path.relative_to(folder).as_posix(): path for path in Path(folder).rglob("*") if path.is_file()}
-    files |= {f"report/{path.name}": path for path in Path(f"{Path(folder)}.report").glob("*")}
+    files |= {f"report/{path.name}": path for path in Path(f"{Path(folder)}.report").glob("*") if path.is_file()}
     return {name: path.read_bytes() for name, path in files.items() if path.name != "_identity"}

@@ -16,7 +16,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-_WINDOW_BYTES = 256 << 10  # small enough to stay in the processor's cache between the read and the search
+_WINDOW_BYTES = 256 << 10  # small enough to stay in the processor's cache from the read to the write
 
 
 class FormulaEscaper:
@@ -56,18 +56,30 @@ class FormulaEscaper:
         """Returns the complete cells that are still buffered, escaped."""
         return self._escape_complete_cells(bytes(self._pending))
 
-    def may_change(self, fd: int, size: int) -> bool:
-        """Whether a file of ``size`` bytes of whole rows has a formula, or a cell that is too long to tell."""
-        window = bytearray(min(size, _WINDOW_BYTES))
-        if not self._is_strict and not _has_mark(fd, size, window):
-            return False
+    def has_formula(self, fd: int) -> bool:
+        """Whether a file of whole rows has a formula."""
+        return (self._is_strict or _has_mark(fd)) and any(offsets for _, offsets in self._windows(fd))
+
+    def escape_file(self, fd: int) -> Iterator[bytes | memoryview]:
+        """Yields the escaped text of a file of whole rows. Each piece is valid until the next is taken."""
+        for cells, offsets in self._windows(fd):
+            yield self._with_apostrophes(cells, offsets) if offsets else cells
+
+    def _windows(self, fd: int) -> Iterator[tuple[memoryview, list[int]]]:
+        """Yields consecutive ranges of a file that hold whole cells, each with the offsets of its formulas."""
+        window = memoryview(bytearray(_WINDOW_BYTES))
         start = 0
-        while start < size and (read_bytes := os.preadv(fd, [window], start)):
-            offsets, end = self._find(memoryview(window)[:read_bytes])
-            if offsets or not end:
-                return True
-            start += end
-        return False
+        while size := os.preadv(fd, [window], start):
+            offsets, end = self._find(window[:size])
+            if not end and size == len(window):  # a cell is longer than the window
+                window = memoryview(bytearray(2 * size))
+                continue
+            yield window[: end or size], offsets
+            start += end or size
+
+    def _with_apostrophes(self, cells: memoryview, offsets: list[int]) -> bytes:
+        self.count += len(offsets)
+        return b"'".join([cells[start:stop] for start, stop in itertools.pairwise([0, *offsets, len(cells)])])
 
     def _find(self, text: bytes | memoryview) -> tuple[list[int], int]:
         return find_formulas(text, self._delimiter, self._has_quotes, self._is_strict)
@@ -76,8 +88,7 @@ class FormulaEscaper:
         offsets, end = self._find(text)
         self._pending = bytearray(text[end:])
         self._searched_bytes = len(self._pending)
-        self.count += len(offsets)
-        return b"'".join([text[start:stop] for start, stop in itertools.pairwise([0, *offsets, end])])
+        return self._with_apostrophes(memoryview(text)[:end], offsets)
 
 
 def escape_name(name: str, *, is_strict: bool) -> str:
@@ -89,10 +100,12 @@ def escape_name(name: str, *, is_strict: bool) -> str:
     return f"'{name}" if escaper.count else name
 
 
-def _has_mark(fd: int, size: int, window: bytearray) -> bool:
+def _has_mark(fd: int) -> bool:
     """Whether a file has a byte that formulas need. Most tables have none, and this is faster than finding cells."""
-    for start in range(0, size, _WINDOW_BYTES):
-        read_bytes = os.preadv(fd, [window], start)
-        if any(window.find(mark, 0, read_bytes) >= 0 for mark in MARKS):
+    window = bytearray(_WINDOW_BYTES)
+    start = 0
+    while size := os.preadv(fd, [window], start):
+        if any(window.find(mark, 0, size) >= 0 for mark in MARKS):
             return True
+        start += size
     return False

@@ -19,7 +19,7 @@ from __future__ import annotations
 
 import os
 from collections import deque
-from typing import Protocol
+from typing import Protocol, cast
 
 from mrcore.base.notes import note
 from mrcore.engine.parts.text_part import read_range
@@ -157,9 +157,9 @@ class _EscapedFile:
 
     def take(self, part: TaskResult) -> None:
         with open_input(part.output) as fd, reading(part.output):
-            may_change = self._escaper.may_change(fd, part.bytes_out)
-        if may_change:
-            self.write(read_range(part.output, 0, part.bytes_out))
+            if has_formula := self._escaper.has_formula(fd):
+                self._output.write(cast("Iterable[bytes]", self._escaper.escape_file(fd)))
+        if has_formula:
             remove_file(part.output, self._disk)
         else:
             self._output.take(part)

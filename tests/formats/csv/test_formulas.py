@@ -37,14 +37,17 @@ def test_the_default_rule_escapes_only_what_would_run(form, delimiter, size):
 
 
 @pytest.mark.parametrize(
-    ("last_cell", "may_change"),
-    [(b"-5", False), (b'"a,\n=A1"', False), (b"=A1", True), (b"=" * 300_000, True)],
+    ("last_cell", "has_formula"),
+    [(b"-5", False), (b'"a,\n=A1"', False), (b"=A1", True), (b"=" * 300_000, False), (b"=A" * 300_000, True)],
     ids=lambda value: str(value)[:12],
 )
-def test_a_file_is_searched_to_its_end(tmp_path, last_cell, may_change):
+def test_a_file_is_searched_to_its_end(tmp_path, last_cell, has_formula):
     (tmp_path / "part").write_bytes(text := b'-1,"a\n,b"\n' * 60_000 + last_cell + b"\n")
     with open(tmp_path / "part", "rb") as file:
-        assert FormulaEscaper("csv", is_strict=False).may_change(file.fileno(), len(text)) == may_change
+        escaper = FormulaEscaper("csv", is_strict=False)
+        assert escaper.has_formula(file.fileno()) == has_formula
+        expected = text.removesuffix(last_cell + b"\n") + b"'" * has_formula + last_cell + b"\n"
+        assert b"".join(map(bytes, escaper.escape_file(file.fileno()))) == expected
 
 
 @pytest.mark.parametrize("size", [1, 7, 1000])
