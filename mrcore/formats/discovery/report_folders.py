@@ -11,13 +11,13 @@ import os
 from mrcore.base.notes import note
 from mrcore.base.urls import is_url
 from mrcore.errors import InputError, shown
+from mrcore.storage.outputs.report_folder import REPORT_SUFFIX
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
 REPORT_MARKER = b"_mrcore_report"
-REPORT_SUFFIX = b".report"  # appended to the name of an output for the default name of its report directory
 
 
 def is_report_folder(path: bytes) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 
+REPORT_SUFFIX = b".report"
 IN_RECORD = b"report"
 """The name of a report's directory inside a job's history record."""
 
@@ -13,4 +14,4 @@ def folder_beside(output: bytes) -> bytes:
     path = output.rstrip(b"/")
     if os.path.basename(path) in (b"", b".", b".."):
         path = os.path.realpath(output)
-    return path + b".report"
+    return path + REPORT_SUFFIX
