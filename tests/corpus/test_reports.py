@@ -227,6 +227,13 @@ mr.configure_store("mine://", options={"top": os.getcwd()})
 unique, inline = mr.read_jsonl("in").dedup(), mr.Inline()
 print(unique.write_like("mine://bucket/out/", executor=inline).report)
 print(unique.write_like("mine://bucket/out/", resume=True, executor=inline).report)
+from unittest import mock
+with mock.patch("mrcore.runtime.sinks.store_commit.StoreCommit._move", side_effect=KeyboardInterrupt):
+    try:
+        unique.write_like("mine://bucket/resumed/", workers=1)
+    except KeyboardInterrupt:
+        pass
+print(unique.write_like("mine://bucket/resumed/", resume=True, workers=1).report)
 unique.write_like("local/", report="mine://bucket/why", executor=inline)
 unique.write_like("mine://bucket/data/", report="why", executor=inline)
 unique.write_like("one.jsonl", report="mine://bucket/single", executor=inline)
@@ -239,9 +246,10 @@ def test_the_report_of_an_output_in_a_store_goes_to_the_history_or_a_named_place
     command = [sys.executable, "-P", "-c", IN_A_STORE]
     done = subprocess.run(command, env=shell.env, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
-    in_history, found_again = done.stdout.split()
+    in_history, found_again, of_interrupted_commit = done.stdout.split()
+    assert causes(of_interrupted_commit) == {1: 0}
     assert in_history == found_again and in_history in done.stderr and causes(in_history) == {1: 0}
-    assert sorted(os.listdir("bucket")) == ["data", "out", "single", "why"]
+    assert sorted(os.listdir("bucket")) == ["data", "out", "resumed", "single", "why"]
     assert contents("bucket/out").keys() == contents("local").keys() and os.path.exists("bucket/why/_mrcore_report")
     assert causes("bucket/why") == causes("why") == causes("bucket/single") == {1: 0}
     assert contents("bucket/data") == contents("local") and contents("local")["0000.jsonl"] == KEPT

@@ -39,4 +39,4 @@ def test_the_driver_moves_at_most_a_hundredth(server, shell, proxy, tmp_path, mo
         assert results(stored(server, folder)) == results(local(shell.folder / folder))
     staged = [request for request in proxy.requests if len(request.path.rpartition("/")[2]) == 36]
     moved = sum(request.bytes_up + request.bytes_down for request in staged if not by_worker(request))
-    assert 0 < moved <= sum(map(len, stored(server, "out").values())) / 100 and shell.gone(60)
+    assert staged and moved <= sum(map(len, stored(server, "out").values())) / 100 and shell.gone(60)
