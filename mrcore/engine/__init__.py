@@ -18,5 +18,5 @@ The subpackages:
 - Specialized work: ``text`` (tokenizing and counting), ``search`` (grep), ``analytic`` (window functions) and ``keyed``
   (operators that process each key in time order).
 
-Nothing here depends on the scheduler. ``tests/tidy/test_folders.py`` lists the import order of the subpackages.
+Nothing here depends on the scheduler.
 """
