@@ -16,9 +16,9 @@ import contextlib
 import os
 
 from mrcore.base.notes import note
-from mrcore.base.urls import is_url
 from mrcore.errors import OutputExistsError, shown
-from mrcore.formats.discovery.inputs import OUTPUT_SKIPPED, REPORT_MARKER
+from mrcore.formats.discovery.inputs import OUTPUT_SKIPPED
+from mrcore.formats.discovery.report_folders import REPORT_MARKER
 from mrcore.storage.outputs.report_folder import IN_RECORD, folder_beside
 
 TYPE_CHECKING = False
@@ -162,7 +162,7 @@ class JobReport:
 def _folder_of(output: Sink) -> bytes:
     """Returns the default report directory of a local file or directory; empty for any other output."""
     path = output.path
-    if path is None or output.is_final or is_url(path) or not output.durable:
+    if path is None or output.is_final or not output.durable:
         return b""
     return folder_beside(path)
 

@@ -46,8 +46,12 @@ from mrcore.formats.discovery.content import (
 )
 from mrcore.formats.discovery.message_ranges import MessageRange
 from mrcore.formats.discovery.paths import Operands, messages_of, options_of, remember_flag_like_names
-from mrcore.formats.discovery.report_folders import REPORT_MARKER as REPORT_MARKER
-from mrcore.formats.discovery.report_folders import is_private_report, is_report_folder, report_folder_error
+from mrcore.formats.discovery.report_folders import (
+    REPORT_MARKER,
+    is_private_report,
+    is_report_folder,
+    report_folder_error,
+)
 from mrcore.formats.discovery.skipping import INCLUDE, Skipping, check_unversioned, summarize_paths
 from mrcore.storage.epochs.replaced import CURRENT, REPLACED, with_replaced_fallback
 from mrcore.storage.filesystem.files import NEW, read_error, reading

@@ -25,8 +25,8 @@ from mrcore.formats.discovery.inputs import (
     OUTPUT_SKIPPED,
     OUTPUT_STREAM,
     OUTPUT_WORK,
-    REPORT_MARKER,
 )
+from mrcore.formats.discovery.report_folders import REPORT_MARKER
 from mrcore.runtime.sinks.base import SinkDefaults
 from mrcore.runtime.sinks.part_names import with_names
 from mrcore.runtime.sinks.publication import Publication

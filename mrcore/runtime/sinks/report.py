@@ -6,7 +6,8 @@ import contextlib
 import os
 import stat
 
-from mrcore.formats.discovery.inputs import OUTPUT_MANIFEST, OUTPUT_WORK, REPORT_MARKER
+from mrcore.formats.discovery.inputs import OUTPUT_MANIFEST, OUTPUT_WORK
+from mrcore.formats.discovery.report_folders import REPORT_MARKER
 from mrcore.runtime.sinks.directory import METADATA_FILE_NAMES, DirectorySink
 from mrcore.storage.filesystem.files import writing
 from mrcore.storage.filesystem.ownership import why_not_own

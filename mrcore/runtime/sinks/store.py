@@ -35,7 +35,8 @@ from mrcore.engine.interruption import interruptible
 from mrcore.engine.spec import TaskResult
 from mrcore.engine.store_tasks import upload_part
 from mrcore.errors import MrcoreError, OutputExistsError, StoreUnavailableError, reason, shown
-from mrcore.formats.discovery.inputs import OUTPUT_SIGNS, REPORT_MARKER
+from mrcore.formats.discovery.inputs import OUTPUT_SIGNS
+from mrcore.formats.discovery.report_folders import REPORT_MARKER
 from mrcore.runtime.sinks.base import SinkDefaults
 from mrcore.runtime.sinks.directory import METADATA_FILE_NAMES, build_metadata_files, check_flags
 from mrcore.runtime.sinks.part_names import with_names
