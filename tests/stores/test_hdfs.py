@@ -66,7 +66,11 @@ def test_replaced_files_keep_their_permissions(shell, server):
     modes = {"counts.tsv": "640", "out/part-00000": "660", "out/part-00001": "600", "out/_manifest.json": "604"}
     for key, mode in modes.items():
         server.request("PUT", server.prefix + key, "SETPERMISSION", permission=mode)
+    acl = "user::rw-,user:ann:r--,group::---,mask::r--,other::---"
+    server.request("PUT", server.prefix + "counts.tsv", "SETACL", aclspec=acl)
     write("-R", "3")
+    entries = json.loads(server.request("GET", server.prefix + "counts.tsv", "GETACLSTATUS"))["AclStatus"]["entries"]
+    assert entries == ["user:ann:r--", "group::---"]
     modes["out/part-00002"] = "600"
     assert {key: mode_of(key) for key in modes} == modes
 

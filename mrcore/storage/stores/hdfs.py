@@ -356,10 +356,12 @@ class Hdfs(Store):
 
     def _copy_permissions(self, old: Any, path: str) -> None:
         """Gives a file the mode and the ACL of the file with the status ``old``, and its owner and group if allowed."""
+        entries = []
         with contextlib.suppress(OSError):  # the cluster may have ACLs switched off
+            entries = self._call(self._client.get_acl_status, old.path).entries
             self._call(self._client.remove_acl, path)  # one that the file has inherited from its directory
-            if entries := self._call(self._client.get_acl_status, old.path).entries:
-                self._call(self._client.modify_acl_entries, path, entries)
+        if entries:  # this must not fail quietly: without the ACL, its mask would become the group's permissions
+            self._call(self._client.modify_acl_entries, path, entries)
         mode = old.permission & 0o777
         try:
             if self._call(self._client.get_file_info, path).group != old.group:  # a file gets its directory's group
